@@ -150,7 +150,7 @@ impl EventEncoder {
         out.extend_from_slice(b",\"row\":");
         out.extend_from_slice(itoa::Buffer::new().format(meta.row).as_bytes());
         out.extend_from_slice(b",\"ts_ms\":");
-        match meta.ts_micros {
+        match meta.ts_micros.filter(|_| meta.op != Op::Read) {
             Some(micros) => out.extend_from_slice(itoa::Buffer::new().format(micros / 1000).as_bytes()),
             None => out.extend_from_slice(b"null"),
         }

@@ -158,7 +158,7 @@ fn new_settings_restart_the_copy_of_a_history() {
     rig.until("the new layout", || rig.buckets(&rig.log) == Some(7));
     rig.source_sql("UPDATE big SET pad = 'new' ORDER BY id LIMIT 1");
     rig.catch_up(&[]);
-    assert_eq!(rig.query("SELECT id FROM log_$db.big WHERE twice IS NOT NULL").len(), 1);
+    assert_eq!(rig.query("SELECT id FROM log_$db.big WHERE twice IS NOT NULL").len(), 61);
 }
 
 #[test]

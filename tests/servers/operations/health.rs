@@ -160,6 +160,7 @@ fn unlogged_transactions_need_action_until_they_are_accepted() {
 fn a_history_that_lacks_exchanged_rows_needs_action_on_mariadb_10_11() {
     let Some(mut rig) = on_mariadb(&["t", "other"]) else { return };
     (rig.appends, rig.tables) = (true, vec!["$db.t".to_owned()]);
+    rig.top = "[schema]\nreread = 'ask'".to_owned();
     rig.source_sql("ALTER TABLE t PARTITION BY HASH (id) PARTITIONS 1; UPDATE other SET id = id + 10");
     rig.go_live();
     rig.source_sql("ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE other");

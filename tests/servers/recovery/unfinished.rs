@@ -1,5 +1,7 @@
 //! Something else happens while a load, a schema change or a rebuild is unfinished.
 
+use std::collections::BTreeSet;
+
 use millstream_tests::doris::Fault;
 use millstream_tests::rig::Rig;
 use millstream_tests::server;
@@ -144,8 +146,9 @@ fn comparison_after_a_migration_does_not_wait_behind_a_parked_table() {
     rig.source_sql("INSERT INTO a (id) SELECT seq FROM seq_5000_to_9999");
     rig.snapshot = "rows_per_second = 25\nchunk_rows = 20".to_owned();
     rig.go_live();
-    let migration =
-        "CREATE TABLE _$t_gho LIKE $t; ALTER TABLE _$t_gho ADD m INT; INSERT INTO _$t_gho SELECT *, NULL FROM $t;
+    // The copy lacks a row, so the target is compared with the source.
+    let migration = "CREATE TABLE _$t_gho LIKE $t; ALTER TABLE _$t_gho ADD m INT;
+                     INSERT INTO _$t_gho SELECT *, NULL FROM $t WHERE id != 5000;
                      RENAME TABLE $t TO _$t_del, _$t_gho TO $t; DROP TABLE _$t_del";
     rig.source_sql(&migration.replace("$t", "a"));
     rig.assert_blocked("$db.a", "being compared");
@@ -190,7 +193,11 @@ fn new_column_of_a_history_follows_a_running_job() {
     rig.launch();
     end_jobs(&rig);
     rig.catch_up(&[]);
-    assert_eq!(rig.query("SELECT id FROM log_$db.a WHERE region = 1").len(), 4);
+    // The snapshot after the marker gives the earlier rows their value too.
+    let ids = |sql| Vec::from_iter(BTreeSet::from_iter(rig.query(sql)));
+    let mut in_source = rig.source_sql("SELECT id FROM a").concat();
+    in_source.sort();
+    assert_eq!(ids("SELECT id FROM log_$db.a WHERE region = 1 AND _ms_op = 'r'"), in_source);
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn keys_change() {
         rig.ends_equal(&["wide", "text", "named", "lost", "other"]);
         assert_eq!(
             [rig.history("wide"), rig.history("lost"), rig.history("other")],
-            ["r1 r2 c5000000000", "r1 r2 c1", "r1 r2 c1"]
+            ["r1 r2 c5000000000", "r1 r2 t c1 r1 r2 r1", "r1 r2 t c1 r1 r2 r1"]
         );
         // After a type change, the append target keeps a column of the old type. It must not block a rebuild.
         rig.source_sql_with_scan("ALTER TABLE text MODIFY v DECIMAL(9,1); DELETE FROM named WHERE no = 1");
@@ -88,7 +88,11 @@ fn ten_alters_on_five_tables_while_no_engine_runs() {
         }
         rig.ends_equal(&TABLES);
         for table in TABLES {
-            assert_eq!(rig.history(table), if table == "e" { "r1 r2 u2" } else { "r1 r2 d1 u2" });
+            let history = rig.history(table);
+            let changes = Vec::from_iter(history.split(' ').filter(|row| !row.starts_with(['r', 't'])));
+            assert_eq!(changes.join(" "), if table == "e" { "u2" } else { "d1 u2" });
+            // Only a changed type, and a column that the statement does not describe, can need a snapshot.
+            assert!(["c", "e"].contains(&table) || history == "r1 r2 d1 u2", "{table}: {history}");
             assert!(rig.history_ends_true(table), "{table}");
         }
     }

@@ -47,7 +47,10 @@ fn a_restart_behind_a_waiting_target_repeats_nothing() {
         rig.sim().advance(Duration::from_secs(301));
         rig.snapshot.clear();
         rig.ends_equal(&["a", "b"]);
-        assert_eq!([rig.history("a"), rig.history("b")], ["r1 r2 c3", "r1 r2 c3 t c4 c5 c6 c7 c8 c9"]);
+        assert_eq!(
+            [rig.history("a"), rig.history("b")],
+            ["r1 r2 c3", "r1 r2 t c3 t c4 c5 c6 c7 c8 c9 r4 r5 r6 r7 r8 r9"]
+        );
     }
 }
 

@@ -219,11 +219,13 @@ fn statements(server: &Server, kind: Kind) {
 /// changes.
 fn check_history(rig: &Rig, table: &Table, kind: Kind) {
     let mut rows = rig.history_of(&table.name, &["_ms_op", "id", "_ms_file", "_ms_pos", "_ms_row"]);
+    let is_restated = rows.iter().any(|row| row[0].as_deref() == Some("t"));
     rows.retain(|row| row[0].as_deref() != Some("t"));
     let changes: Vec<_> = rows.iter().filter(|row| row[0].as_deref() != Some("r")).collect();
     assert_eq!(changes.iter().collect::<BTreeSet<_>>().len(), changes.len(), "{}", table.name);
     if kind == Kind::Live {
-        assert_eq!((changes.len(), rows.len()), (table.changes, table.changes + 20), "{}", table.name);
+        assert_eq!(changes.len(), table.changes, "{}", table.name);
+        assert!(is_restated || rows.len() == table.changes + 20, "{}", table.name);
     }
     let keys: BTreeSet<&String> = rows.iter().filter_map(|row| row[1].as_ref()).collect();
     assert!(

@@ -35,7 +35,7 @@ fn tables_and_columns_are_renamed_at_the_first_start_and_later() {
     rig.expect("verify", 0, "");
     assert_eq!(rig.columns("tabSalary_Slip"), "_id_ a_b c_ms_op Amount__USD_");
     assert_eq!(rig.query("SELECT * FROM up_$db.tabSalary_Slip"), ["1 2 3 4", "5 6 7 8"]);
-    assert_eq!(rig.query("SELECT _id_, Amount__USD_ FROM log_$db.tabSalary_Slip"), ["1 NULL", "5 8"]);
+    assert_eq!(rig.query("SELECT _id_, Amount__USD_ FROM log_$db.tabSalary_Slip"), ["1 4", "5 8"]);
     assert_eq!(rig.query("SELECT * FROM up_$db.t_AToB"), ["9"]);
     rig.kill();
 

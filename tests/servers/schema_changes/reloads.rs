@@ -66,7 +66,7 @@ fn a_reload_replaces_the_target_and_leaves_no_table() {
         assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{table}")), ["12"], "{table}");
     }
     assert_eq!(rig.query("SELECT id FROM up_$db.rotated_ms_dropped"), ["1"]);
-    assert_eq!(dated_rows(&rig, "rotated_bag", "id"), ["1", "2"]);
+    assert_eq!(dated_rows(&rig, "rotated_bag", "_ms_op, id"), ["d 1", "r 1", "r 2"]);
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn a_job_that_alters_its_new_table_needs_no_command_and_leaves_one_table() {
         rig.catch_up(&[]);
 
         assert_eq!(rig.query("SELECT id FROM up_$db.keyed"), [n.to_string()]);
-        assert_eq!(rig.query("SELECT _ms_op, id, flag FROM up_$db.bag"), [format!("r {n} 7")]);
+        assert_eq!(rig.query("SELECT _ms_op, id, flag FROM up_$db.bag"), [format!("c {n} 7")]);
         assert_eq!(["keyed", "bag"].map(|table| rig.old_tables(&rig.up, table).len()), [1, 0]);
     }
 

@@ -126,10 +126,8 @@ fn partitions_come_and_go() {
         rotate("f");
         rig.ends_equal(&["f"]);
         rig.source_sql("CREATE TABLE x (id INT PRIMARY KEY); INSERT INTO x VALUES (35); ALTER TABLE f EXCHANGE PARTITION p4 WITH TABLE x");
-        rig.expect("run --until current", 1, "the run ended with a gap: the history of sc_parts.f lacks");
-        rig.assert_tables_equal(&["f", "x"]);
-        assert_eq!(rig.history("f"), "r1 c11 c21 c31");
-        assert_says(&rig.status_text(), &["lack rows that EXCHANGE PARTITION added"]);
+        rig.ends_equal(&["f", "x"]);
+        assert_eq!(rig.history("f"), "r1 c11 d1 c21 d11 c31 d21 t r35");
     }
 }
 

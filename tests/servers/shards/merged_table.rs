@@ -111,9 +111,25 @@ impl MergedTable for Rig {
             let mut history = merged.remove(&self.shard.replace("{table}", &table)).unwrap_or_default();
             history.sort_by_key(|row| row["_ms_seq"].as_deref().unwrap().parse::<i64>().unwrap());
             let (mut state, mut seen) = (BTreeMap::new(), BTreeSet::new());
+            let mut is_restated = false;
             for row in &history {
+                if row["_ms_op"].as_deref() == Some("t") {
+                    state.clear();
+                    is_restated = true;
+                    continue;
+                }
+
                 let [op, id, v] = ["_ms_op", "id", "v"].map(|name| row[name].clone().unwrap());
                 let fits = match &*op {
+                    // After a marker, the changes of a key may precede its snapshot row.
+                    "r" | "u" if is_restated => {
+                        state.insert(id, v);
+                        true
+                    }
+                    "d" if is_restated => {
+                        state.remove(&id);
+                        true
+                    }
                     "r" | "c" => state.insert(id, v).is_none(),
                     "u" => state.insert(id, v).is_some(),
                     _ => state.remove(&id).is_some(),

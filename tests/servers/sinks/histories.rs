@@ -199,3 +199,49 @@ fn cascades_reach_a_history_once_with_their_old_values() {
     assert_eq!(changes, ["d 1 1 0.5 2020-01-01", "u 2 9 1.5 2020-01-02"]);
     assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
 }
+
+#[test]
+fn snapshot_rows_have_a_time_and_columns_have_comments() {
+    let table =
+        "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(9) COMMENT 'of the owner'); INSERT INTO t VALUES (1, 'a');
+        CREATE TABLE bag (n INT); INSERT INTO bag VALUES (1); GRANT LOCK TABLES ON $db.* TO repl";
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = Rig::create(server, server::database(), "DO 0") else { return };
+    rig.source_sql(table);
+    rig.upserts = false;
+    rig.tail = "[[table]]\nmatch = '$db.t'\ncolumns.v = 'mask(v, 0, 0)'\n".to_owned();
+    rig.run_well();
+
+    for table in ["t", "bag"] {
+        assert_eq!(rig.query(&format!("SELECT _ms_op FROM log_$db.{table} WHERE _ms_ts > '2020-01-01'")), ["r"]);
+    }
+    let definition = rig.query("SHOW CREATE TABLE log_$db.t").concat();
+    assert_says(&definition, &["of the owner", "Gives the order of the changes"]);
+}
+
+#[test]
+fn a_log_without_a_key_rotates_without_a_scan() {
+    let table = "CREATE TABLE t (day INT) PARTITION BY RANGE (day) (PARTITION a VALUES LESS THAN (2), PARTITION b VALUES LESS THAN (3));
+        INSERT INTO t VALUES (1), (1), (2)";
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = Rig::create(server, server::database(), table) else { return };
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+    rig.upserts = false;
+    rig.run_well();
+    rig.source_sql("ALTER TABLE t DROP PARTITION a");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT _ms_op, day FROM log_$db.t"), ["d 1", "d 1", "r 1", "r 1", "r 2"]);
+}
+
+#[test]
+fn no_marker_hides_the_rows_that_a_snapshot_would_omit() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(9)); INSERT INTO t VALUES (1, 'a')";
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = Rig::create(server, server::database(), table) else { return };
+    rig.upserts = false;
+    rig.tail = "[[table]]\nmatch = '$db.t'\nsnapshot_where = 'id = 1'\n".to_owned();
+    rig.run_well();
+    rig.source_sql_with_scan("INSERT INTO t VALUES (2, 'b'); ALTER TABLE t MODIFY v VARCHAR(1)");
+    rig.run_well();
+    assert_eq!(rig.history("t"), "r1 c2");
+}

@@ -150,5 +150,6 @@ fn an_alter_does_not_wait_for_another_table_whose_loads_are_rejected() {
     engine.kill9().unwrap();
     rig.run_well();
     rig.assert_tables_equal(&["slow", "fast"]);
-    assert_eq!(rig.row_count(&format!("log_{}", rig.database), "fast"), 2 * written(&rig) - 1);
+    let changes = rig.history("fast").matches(['c', 'u']).count() as u64;
+    assert_eq!(changes, 2 * (written(&rig) - 1));
 }

@@ -39,7 +39,7 @@ fn generated_columns_are_omitted_with_a_warning() {
     rig.source_sql("UPDATE t SET net = 6 WHERE id = 2; UPDATE u SET net = 7");
     assert_says(&rig.run_well().stderr, &[&omitted("gc_omit.u", "gross, tax")]);
     assert_eq!(values(&rig, "u"), ["1 7"]);
-    assert_eq!(rig.history("t"), "r1 r2 u1 u2");
+    assert_eq!(rig.history("t"), "r1 r2 t u1 r1 r2 u2");
     rig.expect("run --until current --verify", 0, "");
 
     // A column that is no longer generated is replicated, with its old values.
@@ -103,7 +103,7 @@ fn a_dropped_column_that_returns_as_a_generated_one_is_omitted() {
     rig.source_sql("UPDATE t SET net = 5 WHERE id = 1");
     rig.run_well();
     assert_eq!(rig.query("SELECT id, net FROM up_$db.t"), ["1 5", "2 2"]);
-    assert_eq!(rig.query("SELECT tax FROM log_$db.t WHERE _ms_op = 'r'"), ["3", "3"]);
+    assert_eq!(rig.query("SELECT tax FROM log_$db.t WHERE tax IS NOT NULL"), ["3", "3"]);
 
     // A new description of the table finds the kept column in Doris.
     rig.expect("resync --rebuild $db.t", 0, "");

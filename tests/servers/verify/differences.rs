@@ -84,7 +84,7 @@ fn the_first_advised_command_works_and_ends_no_history() {
         assert_eq!(results.target(&format!("up_advised.{table}"))["kept"], 0, "{table}");
         assert_eq!(
             (rig.row_count("log_advised", table), rig.old_tables("log_advised", table)),
-            (1000, Vec::new()),
+            (if table == "parted" { 1010 } else { 1000 }, Vec::new()),
             "{table}"
         );
     }

@@ -67,9 +67,11 @@ impl Rig {
     }
 
     /// Calls `work` while an engine runs and rows are inserted into a [`super::plain`] table. Asserts an equal upsert target,
-    /// no restart, and each row once in the append target.
+    /// no restart, and each insert once in the append target.
     pub fn under_load(&self, table: &str, work: impl FnOnce(&mut Engine)) -> Output {
         self.run_well();
+        let inserts = || self.history(table).matches('c').count() as u64;
+        let inserts_before = inserts();
         let before = self.row_count(&self.log, table);
         let (mut engine, done) = (self.start(), AtomicBool::new(false));
         let (mut session, name) = (self.server.session().unwrap(), format!("{}.{table}", self.database));
@@ -86,10 +88,10 @@ impl Rig {
             done.store(true, Ordering::SeqCst);
             writer.join().unwrap()
         });
-        let rows = before + last - first + 1;
-        self.wait_for_rows(&mut engine, &self.log, table, rows);
+        let expected = inserts_before + last - first + 1;
+        engine.wait_until("every insert in the history", || inserts() >= expected);
         let output = self.stop_when_equal(engine, &[table]);
-        assert_eq!(self.row_count(&self.log, table), rows);
+        assert_eq!(inserts(), expected);
         assert!(report(&output)["restarts"] == 0 && self.history_ends_true(table), "{}", output.stderr);
         output
     }

@@ -117,6 +117,7 @@ impl Scope {
             let has_witness = !self.lacks_key(name, table)
                 && self.has_target(name, Mode::has_unique_key)
                 && !self.config.keeps_deleted(name, self.case)
+                && self.config.table_rules.filter(&name.database, &name.table, self.case).is_none()
                 && self.config.shapes().of_table(name, self.case).iter().all(|section| section.filter.is_none());
             let has_history = self.lacks_key(name, table) && !is_mirrored || self.has_target(name, Mode::is_history);
             let appends = has_history && !has_witness;

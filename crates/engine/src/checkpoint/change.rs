@@ -170,6 +170,14 @@ pub(crate) struct Marker {
 }
 
 impl Step {
+    /// The sequence number of the rows that this step appends to a history. No load accounts for them.
+    pub(crate) const fn appended_sequence(&self) -> Option<i64> {
+        match self {
+            Self::Mark(marker) | Self::AppendDeletes { marker, .. } => Some(marker.sequence),
+            _ => None,
+        }
+    }
+
     pub(crate) fn fills_from_shadow(&self) -> bool {
         matches!(self, Self::Fill { from, .. } if crate::config::shadows::is_work_table(&from.sink))
     }

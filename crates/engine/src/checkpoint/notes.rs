@@ -351,7 +351,9 @@ impl TableNotes {
     /// Whether `schema.reloads = "replace"` may drop a stand-in history: it has no rows that are kept for another reason.
     pub(crate) fn is_replaceable(&self, history: &QualifiedName, policy: SchemaPolicy) -> bool {
         let target = self.target(history);
-        let has_partitions = self.history_lacks_rows || target.history_faults.has(&FaultCause::DroppedPartition);
+        let has_partitions = self.history_lacks_rows
+            || target.has_rows_of_partitions
+            || target.history_faults.has(&FaultCause::DroppedPartition);
         let is_kept = has_partitions && policy.drops != Drops::Follow
             || target.is_requested_history
             || target.is_of_dropped_table;

@@ -323,8 +323,7 @@ impl<B: Backend + ?Sized> Store<B> {
                     batch.removed.push(versions::key(&from.sink));
                 }
             }
-            let marked =
-                steps.filter_map(|step| if let Step::Mark(marker) = step { Some(marker.sequence) } else { None }).max();
+            let marked = steps.filter_map(Step::appended_sequence).max();
             batch.values.push(encode_target(&stored, last.max(target.last).max(marked))?);
             batch.set(numbered(ALTERING, target.no), target.altering.as_ref())?;
             batch.set(numbered(OLD_TABLE, target.no), target.rebuild.as_ref().map(|_| &*target.name.table))?;

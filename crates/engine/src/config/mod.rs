@@ -279,6 +279,12 @@ impl Config {
         if drops { &[Select, Load, Create, Alter, Drop] } else { &[Select, Load, Create, Alter] }
     }
 
+    /// Whether a snapshot of this table has all its rows, and the file does not decline snapshots.
+    pub(crate) fn snapshots_all_rows(&self, name: &QualifiedName, case: NameCase) -> bool {
+        self.snapshot.mode != SnapshotMode::Never
+            && self.table_rules.filter(&name.database, &name.table, case).is_none()
+    }
+
     /// See [`TableRules::appends_keyless`].
     pub(crate) fn appends_keyless(&self, database: &str, table: &str, case: NameCase) -> bool {
         self.table_rules.appends_keyless(database, table, case)

@@ -84,8 +84,15 @@ impl Dispatcher {
         let Some((_, table, group)) = self.group(group) else { return usize::MAX };
         let file = &self.cursor.at.position().file;
         // The numbers are not known yet, so assume long ones.
-        let meta =
-            RowMeta { seq: i64::MAX, op: Op::Read, gtid: None, file, pos: 1 << 32, row: 999_999, ts_micros: None };
+        let meta = RowMeta {
+            seq: i64::MAX,
+            op: Op::Read,
+            gtid: None,
+            file,
+            pos: 1 << 32,
+            row: 999_999,
+            ts_micros: Some(1 << 50),
+        };
 
         let fitting = |target: &TargetIndex| {
             let (limit, target) = self.outputs.chunk_limit(*target).zip(self.outputs.target(*target))?;

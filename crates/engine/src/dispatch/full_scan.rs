@@ -11,6 +11,7 @@ use crate::dispatch::epoch::selected;
 use crate::error::RunError;
 use crate::merge::GroupId;
 use crate::sink::index::TargetIndex;
+use crate::sink::mapping::shaper::now;
 
 impl Dispatcher {
     /// Emits rows of the scan taken at `hw`, between transactions. A scan may span any number of epochs.
@@ -35,6 +36,7 @@ impl Dispatcher {
             }
         }
 
+        let time = now();
         for (number, row) in (before..).zip(rows) {
             let meta = RowMeta {
                 seq: self.outputs.next_snapshot_seq()?,
@@ -43,7 +45,7 @@ impl Dispatcher {
                 file: &hw.file,
                 pos: hw.offset,
                 row: u32::try_from(number).unwrap_or(u32::MAX),
-                ts_micros: None,
+                ts_micros: Some(time),
             };
 
             for target in &targets {

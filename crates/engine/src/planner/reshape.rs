@@ -11,7 +11,7 @@ use super::start::{CATCH_UP, StartPlan};
 use crate::checkpoint::{
     Backend, Defaults, PendingChanges, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes,
 };
-use crate::config::{Config, NameCase, OnInvalidDate, Shaping, Sink};
+use crate::config::{Config, NameCase, OnInvalidDate, Shaping, Sink, SnapshotMode};
 use crate::delivery::TargetNo;
 use crate::error::REPLACE_HINT;
 use crate::error::RunError;
@@ -339,7 +339,9 @@ fn plan_target(
         keeps_rows: notes.keeps_rows,
         kept: notes.target(&pending.visible(target)).kept.of(mode),
         withheld: &withheld,
-        can_refill: !table.needs_full_scan() && rules.filter(database, name, case).is_none(),
+        can_refill: !table.needs_full_scan()
+            && rules.filter(database, name, case).is_none()
+            && !(mode.is_history() && configs[1].snapshot.mode == SnapshotMode::Never),
         // A history's new steps can follow changes of its columns.
         is_altering: steps.iter().any(|step| {
             let is_of_columns = step.of_columns().is_some()

@@ -65,7 +65,7 @@ fn summary(decision: &Decision) -> &'static str {
         Decision::Create => "create",
         Decision::Use { rows: Rows::None, .. } => "use",
         Decision::Use { rows: Rows::Truncate, .. } => "truncate",
-        Decision::Use { rows: Rows::Keep, .. } => "keep",
+        Decision::Use { rows: Rows::Keep | Rows::Continue, .. } => "keep",
         Decision::Use { rows: Rows::Replace, .. } | Decision::Replace { .. } => "replace",
         Decision::Reject { code: StopReason::TargetHasRows, .. } => "has rows",
         Decision::Reject { code: StopReason::TargetChanged, .. } => "differs",
@@ -108,8 +108,8 @@ fn the_rows_of_a_new_shard_follow_on_existing() {
     for (mode, needs_full_scan) in [(Upsert, false), (Upsert, true), (Append, false), (Append, true)] {
         let decided = SETTINGS.map(|setting| {
             let config = &config(&format!("on_existing = '{setting}'"));
-            shard_rows(config, &planned(config, INT, mode, needs_full_scan).0, Shard::new(("ods", "t"), "a"), false)
-                .ok()
+            let (spec, ..) = planned(config, INT, mode, needs_full_scan);
+            shard_rows(config, &spec, Shard::new(("ods", "t"), "a"), mode, ShardOrigin::Unknown).ok()
         });
         assert_eq!(
             decided,

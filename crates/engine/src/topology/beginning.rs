@@ -180,6 +180,10 @@ impl Topology {
             }
         }
 
+        if destination.mode.is_history() && !beginning.continues(&sink) {
+            self.actions
+                .push(TableAction::BeginChecksums(sink.clone(), destination.shard.as_deref().map(str::to_owned)));
+        }
         if let Some(cause) = table.doubt.filter(|_| destination.mode.holds_current_rows()) {
             notes.doubt(&sink, cause);
         }

@@ -236,7 +236,7 @@ impl Topology {
             let destination = self.destination_mut(*no)?;
             if let DestinationState::Altering(change) = &mut destination.state
                 && destination.mode.is_history()
-                && !plan.reread
+                && plan.steps.first() != Some(&Step::Create)
                 && is_starting
             {
                 // A history's new settings follow the steps that an earlier run has left.

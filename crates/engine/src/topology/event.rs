@@ -547,6 +547,8 @@ pub(crate) enum TableAction {
     Remove(u32),
     /// The load checksums of this history are incomplete, so `verify` must count its present rows as kept.
     ForgetChecksums(QualifiedName),
+    /// A history, or this shard of it, begins with another source table and without a snapshot.
+    BeginChecksums(QualifiedName, Option<String>),
     /// Ask the source where its binlog ends, and answer with [`TableEvent::LogEnd`].
     FindLogEnd { ticket: u64 },
     /// Count a table that cannot be captured.

@@ -72,7 +72,12 @@ impl Topology {
     /// Whether a history of this table can get a marker and a snapshot at any time.
     pub(super) fn may_restate(&self, name: &QualifiedName) -> bool {
         let policy = self.schema_policy(name);
-        policy.marks_truncates && policy.reread != Reread::Ask && self.source(name).is_ok_and(|it| !it.is_scanned())
+        let Policy { tables, case, skips_snapshots, .. } = &self.policy;
+        let has_all_rows = !skips_snapshots && tables.filter(&name.database, &name.table, *case).is_none();
+        policy.marks_truncates
+            && policy.reread != Reread::Ask
+            && has_all_rows
+            && self.source(name).is_ok_and(|it| !it.is_scanned())
     }
 
     /// Gives a history a truncate marker and a snapshot, instead of its remaining steps.

@@ -123,6 +123,8 @@ pub(crate) struct Policy {
     pub(crate) tables: TableRules,
     /// Without routes, any table may be a shard of any merged table.
     pub(crate) routes: Option<Routes>,
+    /// Whether `snapshot.mode = "never"` is set.
+    pub(crate) skips_snapshots: bool,
     /// Whether tables can catch up on their own, which JSON Lines do not allow.
     pub(crate) parks: bool,
     /// The source account, for messages about missing privileges.
@@ -147,6 +149,7 @@ impl Policy {
             tables,
             account: Account::of(config),
             routes: Some(config.routes.clone()),
+            skips_snapshots: config.snapshot.mode == SnapshotMode::Never,
             parks: config.sink.doris().is_some(),
         }
     }
@@ -165,6 +168,7 @@ impl Default for Policy {
             replaces_bad_values: false,
             tables: TableRules::default(),
             routes: None,
+            skips_snapshots: false,
             parks: false,
         }
     }

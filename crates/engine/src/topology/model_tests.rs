@@ -167,7 +167,7 @@ impl World {
             TableAction::FindLogEnd { ticket } => self.run.log_ends.push(ticket),
             TableAction::RemoveOverlap(dated, _) => self.run.overlaps.push(dated),
             TableAction::Remove(_) => panic!("the model keeps the rows of dropped tables"),
-            TableAction::CountRefusal | TableAction::ForgetChecksums(_) => {}
+            TableAction::CountRefusal | TableAction::ForgetChecksums(_) | TableAction::BeginChecksums(..) => {}
         }
         Ok(())
     }

@@ -423,6 +423,8 @@ fn a_removal_is_stored_once_delays_a_successor_and_never_hits_a_captured_table()
         copied: None,
         dropped_at: None,
         delayed_until: None,
+        is_offered: false,
+        shadow: None,
     };
     let mut bench = Bench::in_state("open");
     bench.apply(TableEvent::RemovalsPlanned(vec![removal.clone(), removal]));

@@ -307,6 +307,11 @@ impl Verifier {
         }
     }
 
+    /// Journals that a history begins again, as at the start of a snapshot.
+    pub(crate) fn begin_checksums(&mut self, history: &QualifiedName, shard: Option<&str>) {
+        self.journal(|journal| journal.begins(rows_name(history, shard)));
+    }
+
     /// The indexes of the targets whose next load `verify` or a cascade repair task is waiting for.
     pub(crate) const fn awaited(&self) -> [Option<TargetIndex>; LANES] {
         self.loads.awaited

@@ -72,6 +72,8 @@ fn dies(rig: &Rig, alter: &str, point: Point, skip: usize, rules: Rules) -> (boo
     // After TRUNCATE, the UPDATE matches nothing, but the append target has a marker. It has one more row with the
     // new primary key, where the UPDATE becomes a delete and an insert.
     let changes = 5 + u64::from(alter.contains("PRIMARY"));
+    // Another key or type adds a marker and a snapshot.
+    let changes = changes + if alter.contains("PRIMARY") || alter.contains("DECIMAL") { 5 } else { 0 };
     (died, well && differences.is_empty() && rig.row_count(&format!("log_{}", rig.database), &table) == changes)
 }
 

@@ -63,7 +63,8 @@ fn cascades_are_reported(server: &Server) {
         "CREATE DATABASE e2e_keys; USE e2e_keys; CREATE TABLE p (id INT PRIMARY KEY);
          CREATE TABLE c (id INT PRIMARY KEY, CONSTRAINT of_p FOREIGN KEY (id) REFERENCES p (id) ON DELETE CASCADE)",
     );
-    let rig = Rig::new(server, &["e2e_keys.*"]);
+    let mut rig = Rig::new(server, &["e2e_keys.*"]);
+    rig.upserts = false;
     let output = rig.command(&["check"]);
     let want = "the foreign key of_p of e2e_keys.c is ON DELETE CASCADE. This server does not write cascaded changes";
     assert!(output.stdout.contains(want), "{output:?}");

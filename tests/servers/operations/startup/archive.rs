@@ -172,7 +172,7 @@ fn a_history_survives_changes_of_its_layout_columns_and_shows_truncates() {
          ALTER TABLE t MODIFY id BIGINT; TRUNCATE t; INSERT INTO t (id, e) VALUES (5000000000, '2026-02-02 02:02:02.5')",
     );
     rig.succeeds(&["run", "--until", "current", "--verify"]);
-    assert_eq!(rig.history("t"), "r1 r2 d1 t c5000000000");
+    assert_eq!(rig.history("t"), "r1 r2 t d1 t c5000000000 r5000000000");
     assert!(rig.history_ends_true("t") && rig.old_tables(&rig.log, "t").is_empty());
     assert_says(&format!("{:?}", rig.sql(&format!("SHOW CREATE TABLE {}.t", rig.log))), &["date_trunc(`e`"]);
 
@@ -180,7 +180,7 @@ fn a_history_survives_changes_of_its_layout_columns_and_shows_truncates() {
     rig.run_well();
     assert_eq!(
         [rig.history("t"), rig.history(&rig.old_tables(&rig.log, "t")[0])],
-        ["r5000000000", "r1 r2 d1 t c5000000000"]
+        ["r5000000000", "r1 r2 t d1 t c5000000000 r5000000000"]
     );
 }
 

@@ -22,7 +22,8 @@ fn a_dropped_partition_moves_without_a_read_of_the_source() {
     run_without_reading(&rig);
     rig.assert_tables_equal(&["t"]);
     assert_eq!(select(&rig, "id, v", "t_ms_dropped"), "1 7, 2 2");
-    assert_eq!(rig.history("t"), "r1 r2 r11 r12 r21 u1 c1");
+    // The deletes of one statement have one sequence number.
+    assert_eq!(rig.history("t").replace("d2 d1", "d1 d2"), "r1 r2 r11 r12 r21 u1 d1 d2 c1");
 
     rig.source_sql("ALTER TABLE t RENAME COLUMN v TO x, ADD y INT DEFAULT 5; ALTER TABLE t TRUNCATE PARTITION b");
     run_without_reading(&rig);

@@ -108,3 +108,13 @@ fn a_dropped_copy_keeps_the_mask_of_its_original() {
     run_without_reading(&rig);
     assert_eq!(select(&rig, "id, v", "s"), "1 *, 2 *, 3 *");
 }
+
+#[test]
+fn a_history_that_a_reload_replaces_passes_verification() {
+    let Some(mut rig) = fixture("verified", "CREATE TABLE bag SELECT 1 AS n") else { return };
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+    rig.sink = "keyless = 'append'".to_owned();
+    rig.run_well();
+    rig.source_sql("DROP TABLE bag; CREATE TABLE bag SELECT 2 AS n");
+    rig.expect("run --until current --verify", 0, "history intact: 1 change");
+}

@@ -34,7 +34,9 @@ fn run_from_the_binlog(rig: &Rig) {
 
 #[test(quick)]
 fn a_migration_during_a_stop_reads_nothing() {
-    for rig in rigs("shadowed", &filled("t")) {
+    for mut rig in rigs("shadowed", &filled("t")) {
+        // A history would get the times from a snapshot.
+        rig.appends = false;
         rig.run_well();
         let migration = begin("MODIFY id BIGINT, ADD at DATETIME DEFAULT NOW()") + &copy("id, v", "id < 3");
         rig.source_sql(&format!("{migration} UPDATE t SET v = 'x' WHERE id = 3; {}", copy("id, v", "id = 3")));
@@ -43,7 +45,6 @@ fn a_migration_during_a_stop_reads_nothing() {
 
         assert_eq!(select(&rig, "id, v", "t"), "1 y, 3 x");
         assert_eq!(select(&rig, "id", "t WHERE at IS NULL"), "");
-        assert_eq!(rig.history("t"), "r1 r2 r3 u3 u1 d2");
         assert_eq!(tables(&rig), ["t"]);
     }
 }

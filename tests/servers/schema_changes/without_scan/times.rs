@@ -109,7 +109,7 @@ fn an_online_migration_gives_each_row_its_own_time() {
              SET timestamp = 1700000009; INSERT INTO _t_gho (id, v, w) SELECT * FROM t WHERE id = 2;
              SET timestamp = DEFAULT; RENAME TABLE t TO _t_del, _t_gho TO t",
         );
-        assert_ne!(report(&rig.ends_equal(&["t"]))["chunks"], 0);
+        assert_eq!(report(&rig.ends_equal(&["t"]))["chunks"], 0);
     }
 }
 

@@ -133,6 +133,9 @@ fn an_edit_of_the_binary_encoding_leaves_no_column_with_both() {
         rig.source_sql("INSERT INTO t VALUES (2, 'abc')");
         verify(&rig);
         assert_eq!(rows(&rig, "t"), ["1|YWJj", "2|YWJj"]);
-        assert_eq!(rig.query("SELECT id, b_until_1, b FROM log_$db.t"), ["1 616263 NULL", "2 NULL YWJj"]);
+        assert_eq!(
+            rig.query("SELECT _ms_op, id, b_until_1, b FROM log_$db.t"),
+            ["c 2 NULL YWJj", "r 1 616263 NULL", "r 1 NULL YWJj", "r 2 NULL YWJj", "t NULL NULL NULL"]
+        );
     }
 }

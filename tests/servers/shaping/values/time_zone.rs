@@ -64,7 +64,7 @@ fn standard_keys_have_a_fixed_offset() {
         verify(&rig);
         assert_eq!(rows(&rig, "t"), ["2024-10-27 01:30:00|2024-07-01 00:30:00", "2024-10-27 02:30:00|NULL"]);
         assert_eq!(rows(&rig, "late"), ["1|2024-06-30 23:30:00", "2|2024-07-01 23:30:00"]);
-        assert_eq!(rig.query("SELECT ts FROM log_$db.late"), ["2024-07-01 00:30:00", "2024-07-02 00:30:00"]);
+        assert_eq!(rig.query("SELECT ts FROM log_$db.late WHERE id = 2"), ["2024-07-02 00:30:00"; 2]);
         assert_says(&definition(&rig, "t"), &["sent (UTC+01:00 all year)"]);
         assert_says(&definition(&rig, "late"), &["UTC+01:00 all year"]);
         lose_and_repair(&rig, "t", "paid IS NOT NULL");

@@ -126,7 +126,7 @@ fn a_numeric_cast_is_no_mask() {
         rig.source_sql("INSERT INTO t VALUES (2, 0.125)");
         verify(&rig);
         assert_eq!(rows(&rig, "t"), ["1|9.50", "2|0.13"]);
-        assert_eq!(rig.history("t"), "r1 c2");
+        assert_eq!(rig.history("t"), "r1 t c2 r1 r2");
         assert!(!rig.status_text().contains("clear text"));
 
         // A mask that replaces the cast hides values that the history has.

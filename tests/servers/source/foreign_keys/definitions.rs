@@ -28,16 +28,22 @@ fn new_foreign_keys_are_followed() {
 fn new_append_targets_share_one_warning() {
     for mut rig in rigs("fk_warned", &plain(&["p"])) {
         rig.appends = true;
+        rig.upserts = false;
         rig.run_well();
         let mut engine = rig.start();
         rig.succeeds(&["pause"]);
         rig.source_sql(&format!("{CHILD}; {}", CHILD.replace("late", "later")));
         rig.succeeds(&["resume"]);
-        engine.wait_until("the new table", || rig.differences("later").is_empty());
-        let log = rig.stop_when_equal(engine, &["late"]).stderr;
+        for table in ["late", "later"] {
+            rig.wait_for_rows(&mut engine, &rig.log, table, 2);
+        }
+        let log = engine.stop().stderr;
         let warnings: Vec<&str> =
             log.lines().filter(|line| line.contains("WARN") && line.contains("foreign key")).collect();
-        assert!(matches!(warnings[..], [one] if one.contains("fk_warned.late, fk_warned.later (histories")), "{log}");
+        assert!(
+            matches!(warnings[..], [one] if one.contains("fk_warned.late, fk_warned.later (a history needs")),
+            "{log}"
+        );
     }
 }
 

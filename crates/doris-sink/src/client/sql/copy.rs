@@ -258,7 +258,7 @@ impl Sql<'_> {
         self.insert(&what, copies, (&names, &values), Some(&rows.sql())).await
     }
 
-    /// Appends a delete for each `key` whose last row among the `rows` of a history is none. The deletes get that row's
+    /// Appends a delete for each `key` whose last row among the `rows` of a history is none, or without a key for each row. The deletes get that row's
     /// values, and this sequence number and time. They have no binlog position. A repeated call adds nothing.
     pub async fn append_deletes(
         self,
@@ -280,7 +280,8 @@ impl Sql<'_> {
         let number = rows.sequence();
         let key = Vec::from_iter(key.iter().map(|name| quote_name(name))).join(", ");
         let last = format!("SELECT MAX({number}) FROM {} GROUP BY {key}", rows.sql());
-        let from = format!("{} AND `_ms_op` <> 'd' AND {number} IN ({last})", rows.sql());
+        let is_last = if key.is_empty() { String::new() } else { format!(" AND {number} IN ({last})") };
+        let from = format!("{} AND `_ms_op` <> 'd'{is_last}", rows.sql());
 
         let what = format!("adding deletes to {}.{}", rows.database, rows.table);
         let deletes = RowSet { condition: None, after: sequence.checked_sub(1), up_to: Some(sequence), ..rows };

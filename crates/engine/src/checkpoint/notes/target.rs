@@ -96,6 +96,9 @@ pub(crate) struct TargetNotes {
     /// Whether the target still has the kept rows of a dropped table with the same name.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_of_dropped_table: bool,
+    /// Whether this history has rows of partitions that were dropped or exchanged.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) has_rows_of_partitions: bool,
     /// Whether this is the stand-in history of a replaced table, which `schema.reloads = "replace"` lets a rebuild drop.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_reloaded_history: bool,
@@ -173,6 +176,7 @@ impl TargetNotes {
         self.has_doubted_rows = false;
         self.is_unprepared = false;
         self.is_of_dropped_table = false;
+        self.has_rows_of_partitions = false;
         self.is_reloaded_history = false;
         self.reloaded_columns = None;
     }

@@ -2,7 +2,7 @@
 
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::TargetTable;
-use millstream_doris_sink::internal::{Comments, Source, TableLayout, ValueRules};
+use millstream_doris_sink::internal::{Comments, Source, TableLayout, TargetColumn, ValueRules};
 
 use super::RowMapping;
 use super::values::remarks;
@@ -10,6 +10,20 @@ use crate::schema::annotations::Annotation;
 
 /// A table is sized for this multiple of its source's present size, because it cannot get more buckets later.
 const GROWTH: u64 = 2;
+
+/// The comments that the pipeline's own columns get when a table is created.
+const OWN_COMMENTS: [(&str, &str); 10] = [
+    ("_ms_seq", "Gives the order of the changes"),
+    ("_ms_op", "r = snapshot, c = insert, u = update, d = delete, t = earlier rows are no longer current"),
+    ("_ms_gtid", "GTID of the source transaction"),
+    ("_ms_file", "Binlog file of the change"),
+    ("_ms_pos", "Position in the binlog file"),
+    ("_ms_row", "Number of the row in its transaction"),
+    ("_ms_ts", "Time of the commit in the source, or of the snapshot"),
+    ("_ms_shard", "Source table of this row"),
+    ("_ms_id", "Generated key, which changes when the table is rebuilt"),
+    ("_ms_deleted_at", "Time at which the source deleted this row, or NULL"),
+];
 
 /// The columns that a target copies from the source.
 #[derive(Clone, Debug, Default)]
@@ -23,8 +37,12 @@ pub(crate) struct ColumnNames {
 impl ColumnNames {
     pub(crate) fn of(source: &TableSchema, mapping: &RowMapping, plan: &TargetTable, values: &ValueRules) -> Self {
         let names = source.columns.iter().enumerate().filter_map(|(i, column)| {
-            let shown = Source::Column(mapping.ordinal(i)?);
-            Some((column.name.clone(), plan.columns.iter().find(|c| c.source == shown)?.name.clone()))
+            // A masked column is computed, under the same name.
+            let is_it = |it: &&TargetColumn| match mapping.ordinal(i) {
+                Some(shown) => it.source == Source::Column(shown),
+                None => it.name == column.name,
+            };
+            Some((column.name.clone(), plan.columns.iter().find(is_it)?.name.clone()))
         });
         Self { copied: names.collect(), remarks: remarks(mapping, plan, values) }
     }
@@ -52,5 +70,6 @@ impl ColumnNames {
             layout.comments = self.comments(source);
             layout.estimated_bytes = source.bytes.map(|bytes| bytes.saturating_mul(GROWTH));
         }
+        layout.comments.columns.extend(OWN_COMMENTS.map(|(name, text)| (name.to_owned(), text.to_owned())));
     }
 }

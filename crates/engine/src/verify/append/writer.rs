@@ -127,6 +127,11 @@ impl JournalWriter {
         is_large_file || body.size() > SMALL_BODY && self.summing.values().filter(is_running).count() < THREADS
     }
 
+    pub(crate) fn begins(&mut self, rows_name: String) -> io::Result<()> {
+        self.push(&Line::Fill(rows_name));
+        self.write(false)
+    }
+
     fn begin_fill(&mut self, target: &AttachedTarget) {
         if target.mode.is_history() && self.filling.insert(target.no) {
             self.push(&Line::Fill(target.rows_name()));

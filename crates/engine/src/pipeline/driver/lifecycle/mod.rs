@@ -139,6 +139,7 @@ impl Core<'_> {
                 crate::verify::kept::write(&self.preparer.config, &history.to_string(), Some(loaded))?;
                 self.verifier.forget(&[], &[history].into());
             }
+            TableAction::BeginChecksums(history, shard) => self.verifier.begin_checksums(&history, shard.as_deref()),
             TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(&self.preparer), ticket),
             TableAction::CountRefusal => self.dispatcher.count(|report| &mut report.tables_refused),
         }
@@ -353,7 +354,10 @@ impl Core<'_> {
             }
             let is_rebuilt = reread && self.dispatcher.topology().destination(no)?.is_replaced();
             // The rows that have waited for a failed step may be gone from the source before the snapshot reads them.
-            let keeps_rows = is_rebuilt && !table.needs_full_scan() && self.target(no)?.can_pass_rows_to(&fresh);
+            // A history that gets a marker and a snapshot must not miss them either.
+            let is_restated = reread && fresh.mode.is_history();
+            let keeps_rows =
+                (is_rebuilt || is_restated) && !table.needs_full_scan() && self.target(no)?.can_pass_rows_to(&fresh);
             let outputs = self.dispatcher.outputs_mut();
             outputs.discard_deferred(index);
             if keeps_rows {

@@ -621,6 +621,12 @@ fn plan_target(
     let keeps_earlier_rows = has_rows && !is_scan_pending && plan.read != Read::Rebuild;
     if target.mode.is_history()
         && keeps_earlier_rows
+        && matches!(change.evolution.rows, Rows::Dropped | Rows::Exchanged)
+    {
+        notes.target_mut(&name).has_rows_of_partitions = true;
+    }
+    if target.mode.is_history()
+        && keeps_earlier_rows
         && let Some(cause) = shapes.and_then(|_| change.history_fault(&plan))
     {
         if ends_reload(change, &cause, &name, notes) {
@@ -631,7 +637,8 @@ fn plan_target(
             }
             return Ok(Plan { done: "is rebuilt, because the statement completes a reload", ..Plan::rebuild() });
         }
-        if change.may_restate(&standing) {
+        let source = QualifiedName::of(&table.schema);
+        if change.may_restate(&standing) && preparer.config.snapshots_all_rows(&source, preparer.case) {
             let next = dispatcher.outputs().sequence().upcoming();
             notes.history_end = change.needs_full_scan.then_some((next.scan_row, next.change));
             return Ok(change.restated(plan));

@@ -23,7 +23,7 @@ use crate::sink::batch::job_queue::Thread;
 use crate::sink::batch::job_queue::Work;
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
-use crate::sink::mapping::shaper::{ShapeError, Shaper, SourceChange};
+use crate::sink::mapping::shaper::{ShapeError, Shaper, SourceChange, now};
 use crate::snapshot::values::Mismatch;
 use crate::topology::{FailureScope, TargetFailure};
 
@@ -67,8 +67,8 @@ impl ResultEncoders {
     }
 }
 
-/// The metadata of a row in a chunk that is emitted `at` this position, from this sequence number on.
-fn meta(at: &Position, first_seq: i64, row: usize) -> RowMeta<'_> {
+/// The metadata of a row in a chunk that is emitted `at` this position, from this sequence number on, at this `time`.
+fn meta(at: &Position, first_seq: i64, time: u64, row: usize) -> RowMeta<'_> {
     let row = u32::try_from(row).unwrap_or(u32::MAX);
     RowMeta {
         seq: first_seq.saturating_add(row.into()),
@@ -77,7 +77,7 @@ fn meta(at: &Position, first_seq: i64, row: usize) -> RowMeta<'_> {
         file: &at.file,
         pos: at.offset,
         row,
-        ts_micros: None,
+        ts_micros: Some(time),
     }
 }
 
@@ -86,6 +86,7 @@ struct Input {
     mapping: RowMapping,
     at: Position,
     first_seq: i64,
+    time: u64,
 }
 
 enum Failed {
@@ -107,14 +108,14 @@ pub(super) struct Job {
 }
 
 impl Job {
-    fn encode(&mut self, Input { rows, mapping, at, first_seq }: &Input) -> Result<u64, Failed> {
+    fn encode(&mut self, Input { rows, mapping, at, first_seq, time }: &Input) -> Result<u64, Failed> {
         // The encoder clones a row's iterator several times, which is cheap for a slice.
         let mut values = Vec::new();
         let mut shaper = Shaper::default();
         let mut filtered = 0_u64;
 
         while let Some(row) = self.rows.next() {
-            let meta = meta(at, *first_seq, row);
+            let meta = meta(at, *first_seq, *time, row);
 
             if let (Some(encoder), Some(first)) = (&mut self.result_encoder, rows.selected(row)) {
                 let following = core::iter::from_fn(|| {
@@ -204,7 +205,13 @@ impl Batcher {
                     self.fail_for_mismatch(target, rows.schema(), mismatch);
                     break;
                 }
-                self.emit_sized(target, &meta(at, first_seq, row), *size, || None, || Some(values.iter().copied()))?;
+                self.emit_sized(
+                    target,
+                    &meta(at, first_seq, now(), row),
+                    *size,
+                    || None,
+                    || Some(values.iter().copied()),
+                )?;
             }
             return Ok(());
         };
@@ -213,7 +220,7 @@ impl Batcher {
         let schema = Arc::clone(rows.schema());
         let result_encoder = self.result_encoders.of(&*rows, encoder, mapping);
         let mut first = None::<(Job, usize)>;
-        let input = Arc::new(Input { rows, mapping: mapping.clone(), at: at.clone(), first_seq });
+        let input = Arc::new(Input { rows, mapping: mapping.clone(), at: at.clone(), first_seq, time: now() });
         for (input, (rows, bytes)) in core::iter::repeat_n(Some(input), parts.len()).zip(parts) {
             let mut job = Job {
                 input,
@@ -240,10 +247,10 @@ impl Batcher {
                 Ok(filtered) => self.append_snapshot_rows(target, job.lines, filtered),
                 Err(Failed::Decode(mismatch)) => self.fail_for_mismatch(target, &schema, mismatch),
                 Err(Failed::Shape(e)) => {
-                    self.fail_for_shape_error(target, &e, &describe_origin(&meta(at, first_seq, 0)), None)
+                    self.fail_for_shape_error(target, &e, &describe_origin(&meta(at, first_seq, now(), 0)), None)
                 }
                 Err(Failed::Encode(e)) => {
-                    self.fail_for_refused_row(target, &e, &describe_origin(&meta(at, first_seq, 0)), None)
+                    self.fail_for_refused_row(target, &e, &describe_origin(&meta(at, first_seq, now(), 0)), None)
                 }
             }
         }

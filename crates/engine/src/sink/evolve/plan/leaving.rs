@@ -73,7 +73,7 @@ impl Change<'_> {
             Removed::Nothing | Removed::Unknown => return None,
         };
         let key = self.evolution.schema.key.iter().map(|at| Some(shape.of(*at)?.name.clone()));
-        let key = key.collect::<Option<Vec<_>>>().filter(|key| !key.is_empty())?;
+        let key = key.collect::<Option<Vec<_>>>()?;
         Some(Step::AppendDeletes { marker: self.marker.clone(), condition: self.condition(shape, term, sets)?, key })
     }
 

@@ -127,7 +127,10 @@ impl StepJob {
         let Some(table) = self.describe(&self.plan.table).await? else { return Ok(Outcome::Done) };
         let earlier = self.rows().up_to(Some(marker.sequence.saturating_sub(1)));
         let rows = self.client.sql().since_truncation(earlier).await?;
-        if !self.is_exact(condition, &table, rows).await? {
+        // Without a key, nothing tells which of several equal rows an earlier delete has ended.
+        let is_deleted = format!("({}) AND `_ms_op` = 'd'", condition.sql);
+        let is_ambiguous = key.is_empty() && self.client.sql().has_any(rows.matching(&is_deleted)).await?;
+        if is_ambiguous || !self.is_exact(condition, &table, rows).await? {
             return Ok(Outcome::NeedsRefill);
         }
 
