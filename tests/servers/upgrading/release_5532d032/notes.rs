@@ -77,8 +77,12 @@ fn continues_exactly(store: Option<&Store>) {
     rig.catch_up(&[]);
     rig.assert_tables_equal(&["emptied", "quiet"]);
 
-    // Only a wait for all tables includes the old name, whose table has moved.
-    assert!(rig.table(&rig.up, "parked").is_none());
+    // Only a wait for all tables includes the old name. Its table moves, unless the release has added the new name already.
+    if store.is_some() {
+        assert_eq!(rig.query("SELECT id FROM up_rel.parked"), ["1", "2", "3", "4"]);
+    } else {
+        assert!(rig.table(&rig.up, "parked").is_none());
+    }
 }
 
 #[test]
