@@ -172,7 +172,7 @@ impl Dispatcher {
         };
         self.events.push_back(TableEvent::Naming(Box::new(NamingStatement {
             txn: open.origin.txn.clone(),
-            time: open.origin.ts_micros.map_or(time.into(), |micros| micros / 1_000_000),
+            time: open.origin.ts_micros.map_or_else(|| time.into(), |micros| micros / 1_000_000),
             text: text.to_owned(),
             before,
             after,
