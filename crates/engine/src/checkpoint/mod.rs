@@ -33,6 +33,7 @@ mod removal;
 pub(crate) mod resume;
 mod resync;
 mod schema;
+pub(crate) mod shadows;
 mod shaping;
 mod shards;
 mod state;

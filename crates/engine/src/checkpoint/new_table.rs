@@ -6,9 +6,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::notes::TableNotes;
 use super::parking::Departed;
 use super::schema::{StoredTable, from_stored, to_stored};
-use super::{PendingChanges, StoredState};
-use crate::config::Config;
-use crate::config::shadows::is_work_table;
 use crate::name::QualifiedName;
 use crate::offset::{SourceOffset, TxnId};
 use crate::schema::ddl::LoggedStatement;
@@ -123,13 +120,4 @@ pub(crate) struct ShadowRows {
     pub(crate) original: QualifiedName,
     pub(crate) cut_over: TxnId,
     pub(crate) target: FormerTarget,
-}
-
-/// Tells `config` and its clones which of the stored tables are shadow tables. Call this before any route is used.
-pub(crate) fn restore_shadows(config: &Config, state: &StoredState, pending: &PendingChanges) {
-    let captured = state.targets.iter().filter(|it| is_work_table(&pending.visible(it))).map(|it| &it.source);
-    let new = pending.new_tables.values().filter(|it| it.is_shadow).map(|it| &it.name);
-    for name in captured.chain(new) {
-        config.routes.shadows.set(name, true);
-    }
 }

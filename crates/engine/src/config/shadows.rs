@@ -37,7 +37,8 @@ impl Shadows {
 
     /// The name of the original, if this is a shadow table.
     pub(crate) fn original<'t>(&self, database: &str, table: &'t str) -> Option<&'t str> {
-        original_of(table).filter(|_| lock(&self.0).contains(&QualifiedName::new(database, table)))
+        let original = original_of(table)?;
+        lock(&self.0).contains(&QualifiedName::new(database, table)).then_some(original)
     }
 
     pub(crate) fn contains(&self, name: &QualifiedName) -> bool {

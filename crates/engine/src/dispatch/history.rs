@@ -146,7 +146,7 @@ impl HistoryTracker {
     /// Records the GTID state of the position at which a new table begins: before or after the open transaction.
     pub(super) fn note_beginning(&mut self, at: &SourceOffset, is_before: bool) {
         let Some((mut state, place)) = self.state.clone().zip(at.place()) else { return };
-        if let Some(Seen { id: Id::MariaDb(gtid), .. }) = self.open.filter(|_| !is_before) {
+        if !is_before && let Some(Seen { id: Id::MariaDb(gtid), .. }) = self.open {
             state.insert(gtid);
         }
 

@@ -325,8 +325,7 @@ impl Dispatcher {
     /// Whether a cursor's pending statement waits for a shadow table, which cannot catch up meanwhile.
     pub(crate) fn statement_awaits_shadow(&self, id: CursorId) -> bool {
         let exists = id == CursorId::Main || self.other.is_some();
-        let held = self.cursor_of(id).0.statements.held.as_ref().filter(|_| exists);
-        held.is_some_and(|held| self.awaits_shadow(&held.tables))
+        exists && self.cursor_of(id).0.statements.held.as_ref().is_some_and(|held| self.awaits_shadow(&held.tables))
     }
 
     /// The tables about which the main or the catch-up cursor waits for the catalog. Once they are parked, the main

@@ -16,6 +16,7 @@ use crate::schema::hidden::has_column_name;
 use crate::sink::doris::checks::observed::Observed;
 use crate::sink::mapping::excluded_there;
 use crate::sink::mapping::partition;
+use crate::sink::shards::ShardOrigin;
 use crate::text::advice::with_route_hint;
 
 /// What happens to the Doris table of a new target.
@@ -182,16 +183,6 @@ pub(super) fn cannot_create(cluster: Cluster, plan: &TargetTable, layout: &Table
     let problems = names.chain(settings).reduce(|all, next| format!("{all}; {next}"))?;
 
     Some(with_route_hint(problems))
-}
-
-/// Where the rows come from that a merged table has of a new shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ShardOrigin {
-    Unknown,
-    /// See [`is_returning`](super::released::is_returning).
-    Returning,
-    /// Another pipeline has released the shard.
-    HandedOver,
 }
 
 /// Decides what happens to existing rows in a merged table that have a new shard's name.

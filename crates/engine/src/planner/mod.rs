@@ -30,7 +30,7 @@ pub(crate) mod tests;
 pub(crate) mod unlogged;
 pub(crate) mod withholding;
 
-pub(crate) use decide::{Decision, Rows, ShardOrigin, Target, shard_rows};
+pub(crate) use decide::{Decision, Rows, Target, shard_rows};
 pub(crate) use mode::StartMode;
 pub(crate) use replacement::is_of_pipeline;
 pub(crate) use shard_name::name_shard;

@@ -83,7 +83,10 @@ pub(crate) fn predict(
     for alter in alters {
         let CatalogTable { mut inputs, prefix_column, .. } = table.clone();
         let before = StoredTable::from(table);
-        let evolution = create::altered(alter, &known(&before), facts).filter(|_| prefix_column.is_none())?;
+        if prefix_column.is_some() {
+            return None;
+        }
+        let evolution = create::altered(alter, &known(&before), facts)?;
         if !inputs.is_empty() && evolution.pairs(&before.schema).any(|(was, now)| was.name != now.name) {
             return None;
         }

@@ -14,6 +14,7 @@ use crate::config::{Config, NameCase};
 use crate::name::QualifiedName;
 use crate::reason::StopReason;
 use crate::sink::doris::checks::observed::Observed;
+use crate::sink::shards::ShardOrigin;
 use millstream_doris_sink::Mode::{self, Append, Upsert};
 
 fn sink() -> QualifiedName {

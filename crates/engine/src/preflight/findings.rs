@@ -8,8 +8,8 @@ use millstream_wire::internal::{is_broken, is_tls_handshake};
 
 use crate::checkpoint::DetachedTable;
 use crate::checkpoint::migrate::UpgradeStep;
-use crate::checkpoint::new_table::restore_shadows;
 use crate::checkpoint::released::ReleasedTargets;
+use crate::checkpoint::shadows::restore_shadows;
 use crate::checkpoint::{Defaults, DynStore, MetadataKey, PendingChanges, Request, StoredState, TableNotes};
 use crate::config::{Config, NameCase, Sink, Target};
 use crate::connect::is_permanent;

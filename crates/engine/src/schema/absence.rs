@@ -13,7 +13,11 @@ const ER_NO_SUCH_TABLE: u16 = 1146;
 pub(crate) async fn is_permitted(source: &mut Connection, table: &QualifiedName) -> Result<bool, Error> {
     let query = format!("SELECT * FROM {}.{} LIMIT 0", quoted(&table.database), quoted(&table.table));
     let Err(error) = lock_wait::query(source, &query).await else { return Ok(true) };
-    let code = error.server_error().filter(|_| !crate::schema::exact::is_locked(&error)).map(|error| error.code);
+    if crate::schema::exact::is_locked(&error) {
+        return Err(error);
+    }
+
+    let code = error.server_error().map(|error| error.code);
     code.map(|code| matches!(code, ER_BAD_DB_ERROR | ER_NO_SUCH_TABLE)).ok_or(error)
 }
 

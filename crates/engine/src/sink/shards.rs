@@ -7,10 +7,19 @@ use millstream_doris_sink::{DorisClient, Mode, SinkError, TargetTable};
 
 use crate::delivery::TargetNo;
 use crate::name::QualifiedName;
-use crate::planner::ShardOrigin;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::claims::is_handed_over;
 use crate::topology::Topology;
+
+/// Where the rows come from that a merged table has of a new shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ShardOrigin {
+    Unknown,
+    /// This pipeline has loaded the shard before.
+    Returning,
+    /// Another pipeline has released the shard.
+    HandedOver,
+}
 
 /// Why a shard cannot be loaded into its merged table, and what to do about it.
 pub(crate) fn does_not_fit(plan: &TargetTable, differences: &[String]) -> String {

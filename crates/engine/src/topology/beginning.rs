@@ -9,7 +9,7 @@
 
 use super::event::{Context, Description, TargetFailure};
 use super::state::{Destination, DestinationState};
-use super::{SourceTable, TableAction, Topology};
+use super::{Beginning, Begins, SourceTable, TableAction, Topology};
 use crate::checkpoint::new_table::{EarlierRows, FormerTarget, NewTable};
 use crate::checkpoint::parking::Parking;
 use crate::checkpoint::{Altering, GapCause, Step, TableNotes, TargetNotes, Trigger};
@@ -19,41 +19,6 @@ use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::offset::XaCheckpoint;
 use crate::reason::StopReason;
-
-/// How the targets of a new table get the rows that it has at its position.
-#[derive(Clone, Debug)]
-pub(crate) struct Beginning {
-    /// The ID of the new table.
-    pub(crate) id: u64,
-    pub(crate) targets: Vec<(QualifiedName, Begins)>,
-    /// The routes whose table does not exist in Doris.
-    pub(crate) absent: Vec<QualifiedName>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Begins {
-    WithSnapshot,
-    Empty,
-    /// The Doris table of this former target gets the target's name, unless it has that already.
-    AsRenamed(FormerTarget),
-    WithCopy(FormerTarget),
-}
-
-impl Beginning {
-    pub(crate) fn of(&self, route: &QualifiedName) -> &Begins {
-        self.targets.iter().find(|(name, _)| name == route).map_or(&Begins::WithSnapshot, |(_, begins)| begins)
-    }
-
-    /// Whether the route leads to the Doris table that the table had under its former name.
-    pub(crate) fn continues(&self, route: &QualifiedName) -> bool {
-        matches!(self.of(route), Begins::AsRenamed(former) if former.sink == *route)
-    }
-
-    /// Whether an earlier table's state for this route has nothing to describe any more.
-    pub(super) fn is_fresh(&self, route: &QualifiedName) -> bool {
-        self.continues(route) || self.absent.contains(route)
-    }
-}
 
 impl Destination {
     fn add_steps(&mut self, steps: impl IntoIterator<Item = Step>, trigger: &Trigger) {
@@ -184,7 +149,9 @@ impl Topology {
             self.actions
                 .push(TableAction::BeginChecksums(sink.clone(), destination.shard.as_deref().map(str::to_owned)));
         }
-        if let Some(cause) = table.doubt.filter(|_| destination.mode.holds_current_rows()) {
+        if let Some(cause) = table.doubt
+            && destination.mode.holds_current_rows()
+        {
             notes.doubt(&sink, cause);
         }
         true

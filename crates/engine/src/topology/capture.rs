@@ -7,9 +7,9 @@ use millstream_binlog::Position;
 use millstream_doris_sink::Mode;
 
 use super::Topology;
-use super::beginning::Begins;
 use super::cause::RebuildCause;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
+use super::naming::Begins;
 use super::resumption::{Resumption, marker_before, note_reload, note_replaced_history, note_replaced_upsert};
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
@@ -422,7 +422,7 @@ impl Topology {
             let is_scanned = table.needs_full_scan
                 && new_table.is_none_or(|(_, beginning)| *beginning.of(&destination.name) != Begins::Empty);
 
-            if let Some(renewal) = old.filter(|_| !is_fresh) {
+            if !is_fresh && let Some(renewal) = old {
                 let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
                 let may_stand_in = destination.shard.is_none() && self.has_stand_in(name, &destination.name);
                 let is_stand_in = may_stand_in && mode.is_history();

@@ -33,7 +33,9 @@ impl Destination {
         change.steps.splice(at..at, steps.iter().filter(|step| step.is_rescue() || step.is_fill()).cloned());
 
         // Its new table then has every row, and gets every later change.
-        if let Some(rebuild) = self.rebuild.as_mut().filter(|_| steps.iter().any(Step::is_fill)) {
+        if let Some(rebuild) = &mut self.rebuild
+            && steps.iter().any(Step::is_fill)
+        {
             rebuild.has_gap = false;
         }
     }

@@ -53,6 +53,7 @@ mod leftover;
 #[cfg(test)]
 mod model_tests;
 pub(crate) mod names;
+mod naming;
 mod new_tables;
 #[cfg(test)]
 mod notes_tests;
@@ -79,7 +80,6 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-pub(crate) use beginning::{Beginning, Begins};
 pub(crate) use cause::MUST_ASK;
 pub(crate) use event::{
     AllCommitted, Barrier, Compared, ComparedAs, Context, Described, Description, FailureScope, NewTarget, NextNumbers,
@@ -87,7 +87,7 @@ pub(crate) use event::{
 };
 pub(crate) use gaps::Lack;
 pub(crate) use names::{dated_prefix, is_copy_by_other};
-pub(crate) use new_tables::{NameChange, NamingStatement};
+pub(crate) use naming::{Beginning, Begins, NameChange, NamingStatement};
 pub(crate) use removal::BEING_REMOVED;
 pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};

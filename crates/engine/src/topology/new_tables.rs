@@ -7,13 +7,13 @@
 //! |---|---|
 //! | The records are stored with the transactions that they reflect | a restart adds a table twice |
 //! | Tables with the same name are added in order, each after the previous one has left | a history misses a table |
-//! | A renamed table waits until its former targets have reached the statement, unless they have stopped | it lacks their last changes, or waits for ever |
+//! | A renamed table waits until its former targets have reached the statement, unless they have stopped | it lacks their last changes, or waits indefinitely |
 //! | A record is given up if the table has rows or a definition that the binlog does not tell | rows are missing |
 //! | A table that has no history and was dropped within a day is skipped, if another one has its name | a backlog of scratch tables takes hours |
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{SourceTable, Topology};
+use super::{NameChange, NamingStatement, SourceTable, Topology};
 use crate::checkpoint::new_table::{Definition, EarlierRows, FirstDefinition, FormerTable, NewTable};
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DoubtCause, GapCause, StoredTable, TableWrite};
@@ -26,47 +26,6 @@ use crate::schema::lineage::Ancestry;
 
 /// The most statements that are kept for the definition of one table.
 const ALTERS: usize = 100;
-
-/// A statement that the main cursor has read.
-#[derive(Clone, Debug)]
-pub(crate) struct NamingStatement {
-    pub(crate) txn: TxnId,
-    /// In Unix seconds.
-    pub(crate) time: u64,
-    /// Its text, for messages.
-    pub(crate) text: String,
-    /// The positions before and after its transaction.
-    pub(crate) before: SourceOffset,
-    pub(crate) after: SourceOffset,
-    /// Whether the transaction goes on with rows, as that of `CREATE TABLE … SELECT` does.
-    pub(crate) has_rows: bool,
-    /// The changes, each with the table's ancestry afterwards. Those that end a name come first.
-    pub(crate) changes: Vec<(QualifiedName, NameChange, Ancestry)>,
-}
-
-/// What a statement does to the table with a name.
-#[derive(Clone, Debug)]
-pub(crate) enum NameChange {
-    /// With `may_exist`, the statement is also logged if it does nothing.
-    Created {
-        definition: Option<Definition>,
-        may_exist: bool,
-    },
-    /// The table comes from this name. Without one, it has changed on the way.
-    RenamedFrom {
-        from: Option<QualifiedName>,
-        definition: Option<Definition>,
-    },
-    /// The table has this name now. Without one, it is dropped.
-    Left(Option<QualifiedName>),
-    /// Its definition changes.
-    Altered(Option<LoggedStatement>),
-    Truncated,
-    /// It gets rows that no row event shows.
-    Filled,
-    /// Its database may have another default collation now.
-    CollationLost,
-}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct NewTables {
@@ -405,7 +364,10 @@ impl Topology {
         tracing::info!(table = %name, reason, "this new table cannot be read from the binlog");
 
         let renewal = self.sources.get(name).and_then(|source| source.renewal.clone());
-        if let Some(mut renewal) = renewal.filter(|_| table.has_changes && !table.is_in_catalog()) {
+        if let Some(mut renewal) = renewal
+            && table.has_changes
+            && !table.is_in_catalog()
+        {
             for target in renewal.detached.iter().filter(|target| target.mode.is_history()) {
                 if !self.has_stand_in(name, &target.sink) {
                     renewal.notes.target_mut(&target.sink).add_gap(GapCause::Unread, self.sequence);

@@ -39,8 +39,8 @@ impl Dispatcher {
                 && target.last.done == [KeyRange::default()]
                 && self.topology.destination(target.no).is_ok_and(is_rebuilt)
         };
-        let table = self.table_index(&changed.name).filter(|_| changed.renamed.is_some());
-        table.is_some_and(|table| self.targets_of_table(table).any(is_filled))
+        changed.renamed.is_some()
+            && self.table_index(&changed.name).is_some_and(|table| self.targets_of_table(table).any(is_filled))
     }
 
     /// Whether the catch-up cursor's statement [awaits the swap](Self::awaits_swap) of this table.

@@ -12,8 +12,8 @@ use millstream_binlog::Position;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::RebuildWhen;
-use crate::checkpoint::new_table::restore_shadows;
 use crate::checkpoint::remote::Lease;
+use crate::checkpoint::shadows::restore_shadows;
 use crate::checkpoint::{DoubtCause, DoubtedTables, DynStore, MetadataKey, StoredState};
 use crate::config::{self, Config};
 use crate::error::RunError;

@@ -267,7 +267,9 @@ impl TablePreparer {
         let access = &version.access;
         // Try a read now, so that a missing privilege or an invalid condition cannot stop the run later.
         let tried = if access.is_whole() { Ok(access.sql.none()) } else { access.sql.chunk(None, None, 0) };
-        if let Some(tried) = tried.ok().filter(|_| predicted.is_none()) {
+        if predicted.is_none()
+            && let Ok(tried) = tried
+        {
             lock_wait::query(&mut connection, &tried).await?;
         }
         connection.close().await;
@@ -443,7 +445,8 @@ impl TablePreparer {
     async fn annotations(&self, tables: &[QualifiedName], with_sizes: bool) -> Result<Annotations, PrepareError> {
         let mut connection = self.connection().await?;
         let mut annotations = annotations::read(&mut connection, tables, with_sizes).await?;
-        for name in tables.iter().filter(|_| with_sizes) {
+        let sized = if with_sizes { tables } else { &[] };
+        for name in sized {
             // A shadow table will be as large as its original.
             let Some(original) = self.config.routes.shadows.original(&name.database, &name.table) else { continue };
             let original = [QualifiedName::new(&name.database, original)];

@@ -235,7 +235,9 @@ pub(in crate::pipeline) async fn advance(
         return Err("the last rows are committed but not visible yet".to_owned());
     }
 
-    if let Some(shard) = shard.filter(|_| removal.cause == RemovalCause::Dropped || removal.dropped_at.is_some()) {
+    if let Some(shard) = shard
+        && (removal.cause == RemovalCause::Dropped || removal.dropped_at.is_some())
+    {
         if removal.copied.is_none() && claims.is_awaited(table, shard).await.map_err(|e| chain(&e))? {
             if !removal.is_offered {
                 tracing::info!(%table, shard, "the rows of this shard stay, because another pipeline waits to take it over");

@@ -119,7 +119,7 @@ pub(crate) fn changes(
         // If the values need another conversion, an append target keeps the old column and adds a new one.
         let is_carried = |before: &&TargetColumn| upsert || is_copied || !converts(before) || keeps_partitions(before);
         let Some(before) = before.filter(is_carried) else {
-            let default = in_old_rows(evolution, ordinal, new, now, options).filter(|_| before.is_none());
+            let default = if before.is_none() { in_old_rows(evolution, ordinal, new, now, options) } else { None };
             if default.is_none() {
                 all.needs_refill = true;
                 all.lacks_values.get_or_insert_with(|| name.clone());

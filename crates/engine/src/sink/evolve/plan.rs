@@ -175,11 +175,14 @@ impl Change<'_> {
         if !upsert {
             columns.steps.extend(self.deletes_of_history(target));
         }
-        let lacks_values = columns.lacks_values.clone().filter(|_| !upsert);
+        let lacks_values = if upsert { None } else { columns.lacks_values.clone() };
 
         self.note(target, &columns, read, notes);
         self.note_leaving(target, &leaving, notes);
-        if let Some(shadow) = target.shadow.filter(|_| !target.has_watermarks && !target.rebuilding) {
+        if let Some(shadow) = target.shadow
+            && !target.has_watermarks
+            && !target.rebuilding
+        {
             return Ok(self.with_shadow(shadow, read, columns.steps, notes.keeps_no_rows(target.mode)));
         }
         if read != Read::No && self.policy.reread == Reread::Ask {
