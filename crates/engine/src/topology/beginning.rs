@@ -10,7 +10,7 @@
 use super::event::{Context, Description, TargetFailure};
 use super::state::{Destination, DestinationState};
 use super::{Beginning, Begins, SourceTable, TableAction, Topology};
-use crate::checkpoint::new_table::{EarlierRows, FormerTarget, NewTable};
+use crate::checkpoint::new_table::{EarlierRows, NewTable};
 use crate::checkpoint::parking::Parking;
 use crate::checkpoint::{Altering, GapCause, Step, TableNotes, TargetNotes, Trigger};
 use crate::config::shadows::is_work_table;

@@ -14,13 +14,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{NameChange, NamingStatement, SourceTable, Topology};
-use crate::checkpoint::new_table::{Definition, EarlierRows, FirstDefinition, FormerTable, NewTable};
+use crate::checkpoint::new_table::{EarlierRows, FirstDefinition, FormerTable, NewTable};
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DoubtCause, GapCause, StoredTable, TableWrite};
 use crate::delivery::{SourceOffset, TxnId};
 use crate::error::RunError;
 use crate::name::QualifiedName;
-use crate::schema::ddl::LoggedStatement;
 use crate::schema::ddl::partitions::DAY;
 use crate::schema::lineage::Ancestry;
 

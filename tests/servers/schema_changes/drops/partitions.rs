@@ -222,3 +222,19 @@ fn followed_partitions_are_deleted_without_a_read_of_the_source() {
     assert_eq!([select(&rig, "id", "t"), select(&rig, "id", "m")], ["1, 2, 21", "1, 11, 11, 12, 12, 2, 21"]);
     assert_eq!(tables(&rig), ["m", "t"]);
 }
+
+#[test]
+fn a_key_that_is_dropped_again_during_the_rebuild_is_saved_each_time() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT) PARTITION BY RANGE (ABS(id))
+            (PARTITION a VALUES LESS THAN (10), PARTITION b VALUES LESS THAN MAXVALUE);
+        INSERT INTO t VALUES (1, 1), (11, 1)";
+    let Some(rig) = fixture("dropped_again", tables) else { return };
+    rig.run_well();
+
+    for v in 2..=4 {
+        rig.source_sql(&format!("ALTER TABLE t TRUNCATE PARTITION a; INSERT INTO t VALUES (1, {v})"));
+    }
+    rig.run_well();
+    assert_eq!(select(&rig, "id, v", "t"), "1 4, 11 1");
+    assert_eq!(select(&rig, "id, v", "t_ms_dropped"), "1 1, 1 2, 1 3");
+}

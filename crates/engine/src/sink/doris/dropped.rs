@@ -33,6 +33,7 @@ const TIME: DorisType = DorisType::DateTime { fsp: 6 };
 const JOB_WAIT: Duration = Duration::from_secs(10);
 
 /// One drop in the source, as it applies to one target.
+#[derive(Clone, Copy)]
 pub(crate) struct DroppedRows<'a> {
     pub(crate) client: &'a DorisClient,
     pub(crate) target: &'a QualifiedName,
@@ -43,6 +44,8 @@ pub(crate) struct DroppedRows<'a> {
     pub(crate) number: i64,
     /// Its time, as Doris reads a DATETIME.
     pub(crate) time: &'a str,
+    /// The columns that tell rows with the same key apart, if this stands for several drops.
+    pub(crate) compared: &'a [String],
 }
 
 /// Why a target's data may not be copied until the user has set `drops`, if there is a reason.
@@ -178,7 +181,7 @@ impl DroppedRows<'_> {
         self.prepare(&name, &columns).await?;
 
         let number = self.number.to_string();
-        let key = key_hash(&table.keys);
+        let key = key_hash(&[&table.keys, self.compared].concat());
         let mut values = vec![
             (DROP, Copied::Computed(&number)),
             (KEY, Copied::Computed(&key)),

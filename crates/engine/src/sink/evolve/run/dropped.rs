@@ -53,6 +53,7 @@ impl StepJob {
             layout: &self.layout,
             drops: self.drops_of_rows(),
             number: marker.sequence,
+            compared: &[],
             time: self.marker_time.as_deref().unwrap_or_default(),
         }
     }
@@ -258,8 +259,11 @@ impl StepJob {
         for (name, table) in tables {
             let rows = self.replicated_rows(name);
             let compared = self.target_notes().dropped.iter().flat_map(|dropped| &dropped.compared);
-            let compared = compared.filter(|column| prints_alike(table, new, column));
-            let key = key_hash(&Vec::from_iter(table.keys.iter().chain(compared).cloned()));
+            let compared = Vec::from_iter(compared.filter(|column| prints_alike(table, new, column)).cloned());
+            let key = key_hash(&[&*table.keys, &compared].concat());
+            // Each table may have another row with the same key, since each further drop restarts the rebuild.
+            let dropped = DroppedRows { compared: &compared, ..*dropped };
+
             let mut after = Some(Vec::new());
             while let Some(last) = after {
                 let range = self.client.sql().key_range(rows, &table.columns, &last, ROWS_PER_COPY).await?;
