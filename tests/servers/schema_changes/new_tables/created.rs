@@ -1,5 +1,9 @@
 //! `CREATE TABLE` in its forms, and reloads.
 
+use std::sync::Mutex;
+use std::time::Duration;
+
+use millstream_tests::proxy::Direction;
 use millstream_tests::rig::rigs;
 
 use super::{filled, fixture, run_without_reading, select, tables, without_histories};
@@ -117,4 +121,40 @@ fn a_history_that_a_reload_replaces_passes_verification() {
     rig.run_well();
     rig.source_sql("DROP TABLE bag; CREATE TABLE bag SELECT 2 AS n");
     rig.expect("run --until current --verify", 0, "history intact: 1 change");
+}
+
+#[test]
+fn a_statement_during_the_description_of_a_new_table_costs_no_change() {
+    for (database, statement) in [("overtaken_1", "ALTER TABLE $db.a DROP v"), ("overtaken_2", "DROP TABLE $db.a")] {
+        let Some(mut rig) = fixture(database, &filled("t")) else { return };
+        rig.appends = true;
+        rig.source += "\nssl_mode = 'disabled'";
+        rig.add_source_proxy();
+        rig.go_live();
+
+        // The statement runs between the read of the catalog and the test query, and the binlog brings it late.
+        let waiting = rig.expand(&format!("DO GET_LOCK('$db', 60); {statement}"));
+        let mut writer = rig.server.session().unwrap();
+        writer.sql(&rig.expand("DO GET_LOCK('$db', 0)")).unwrap();
+        let once = Mutex::new(Some((rig.server.session().unwrap(), waiting)));
+        rig.source_proxy().inspect(move |_, direction, block| {
+            let query = String::from_utf8_lossy(block);
+            if direction == Direction::ToClient && (query.contains("DROP v") || query.contains("DROP TABLE")) {
+                std::thread::sleep(Duration::from_millis(500));
+            }
+            if query.contains("`a` FORCE INDEX")
+                && query.contains("LIMIT 0")
+                && let Some((mut session, statement)) = once.lock().unwrap().take()
+            {
+                session.sql(&statement).unwrap();
+            }
+        });
+        rig.source_sql(&format!("{} DELETE FROM a WHERE id = 3", filled("a")));
+        writer.sql(&rig.expand("DO RELEASE_LOCK('$db')")).unwrap();
+        rig.until("the history", || rig.table(&rig.log, "a").is_some_and(|(_, rows)| rows.len() >= 2));
+        rig.catch_up(&[]);
+
+        assert_eq!(rig.history("a"), "c1 c2 c3 d3", "{statement}");
+        assert!(rig.source_sql("SHOW TABLES LIKE 'a'").is_empty() || rig.source_sql("DESC a").len() == 1);
+    }
 }

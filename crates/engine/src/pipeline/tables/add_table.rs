@@ -42,6 +42,7 @@ use crate::planner::{
     unmirrored,
 };
 use crate::preflight::generated;
+use crate::schema::absence;
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
@@ -72,6 +73,10 @@ pub(crate) enum PrepareError {
     Denied(String),
     /// A temporary failure: the source or the sink is unreachable, or the table is being altered.
     Later(String),
+}
+
+fn changed_meanwhile() -> PrepareError {
+    PrepareError::Later("the table changed while its schema was being read".to_owned())
 }
 
 impl From<RunError> for PrepareError {
@@ -168,6 +173,7 @@ impl TablePreparer {
         };
 
         self.config.shapes().read_collations(&mut connection, [&table.schema]).await?;
+        let as_read = table.schema.clone();
 
         let database = &table.schema.database;
         let name = &table.schema.table;
@@ -269,8 +275,9 @@ impl TablePreparer {
         let tried = if access.is_whole() { Ok(access.sql.none()) } else { access.sql.chunk(None, None, 0) };
         if predicted.is_none()
             && let Ok(tried) = tried
+            && let Err(error) = lock_wait::query(&mut connection, &tried).await
         {
-            lock_wait::query(&mut connection, &tried).await?;
+            return Err(Box::pin(self.failed_read(&mut connection, &as_read, error)).await);
         }
         connection.close().await;
 
@@ -598,9 +605,26 @@ impl TablePreparer {
         let fence = reader::high_watermark(connection).await?;
         let (table, collations) = self.read_table(connection, name).await?;
         if before != table {
-            return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
+            return Err(changed_meanwhile());
         }
         Ok((table, collations, fence))
+    }
+
+    /// A refusal would give up the changes of a new table, although a statement may just have altered or dropped it.
+    async fn failed_read(
+        &self,
+        connection: &mut Connection,
+        as_read: &millstream_binlog::TableSchema,
+        error: millstream_wire::Error,
+    ) -> PrepareError {
+        let is_missing = absence::is_missing(&error);
+        let error = PrepareError::from(error);
+        if matches!(error, PrepareError::Later(_)) {
+            return error;
+        }
+
+        let now = self.read_table(connection, &QualifiedName::of(as_read)).await;
+        if !is_missing && now.is_ok_and(|(now, _)| now.schema == *as_read) { error } else { changed_meanwhile() }
     }
 
     async fn read_table(
@@ -629,6 +653,7 @@ impl TablePreparer {
                     Some(wire) if wire.is_retryable() || wire.is_transport() || exact::is_locked(wire) => {
                         PrepareError::Later(wire.to_string())
                     }
+                    Some(wire) if absence::is_missing(wire) => changed_meanwhile(),
                     Some(_) => PrepareError::Denied(chain(&e)),
                     None => PrepareError::Refused(e.to_string()),
                 });
