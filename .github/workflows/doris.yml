@@ -9,7 +9,7 @@ on:
       doris:
         description: The version of the apache/doris images, 2.1.8 or later
         required: true
-        default: 4.0.8
+        default: 4.1.5
 
 permissions:
   contents: read
@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        doris: ${{ fromJSON(inputs.doris && format('["{0}"]', inputs.doris) || '["2.1.9", "3.1.4", "4.0.8", "4.1.4"]') }}
+        doris: ${{ fromJSON(inputs.doris && format('["{0}"]', inputs.doris) || '["2.1.9", "3.1.4", "4.0.8", "4.1.5"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     env:
@@ -56,7 +56,10 @@ jobs:
       - name: Run the tests that support a real cluster
         if: ${{ !cancelled() && steps.start.outcome == 'success' }}
         run: |
-          docker run --rm --init --network host \
+          export MILLSTREAM_DORIS_PASSWORD=quickstart
+          # Older images leave root without a password.
+          if docker compose exec -T mysql mysql -h fe -P 9030 -e 'SELECT 1'; then MILLSTREAM_DORIS_PASSWORD=; fi
+          docker run --rm --init --network host --env MILLSTREAM_DORIS_PASSWORD \
             --volume "$PWD:/src" --workdir /src --volume "$MAMBA_EXE:/usr/local/bin/micromamba:ro" \
             --env MILLSTREAM_DORIS_FE=http://127.0.0.1:8030 --env CARGO_PROFILE_DEV_DEBUG=0 \
             rust:1.95-bookworm bash -ec 'apt-get update -q; apt-get install -yq --no-install-recommends npm; .ci/long cluster'

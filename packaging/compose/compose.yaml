@@ -1,10 +1,12 @@
 # MySQL, Doris and millstream on one machine, for trying millstream. See docs/getting-started.md.
 # Give Docker 12 GiB of memory: the FE's heap alone is 8 GiB.
-# Not for production: the root users have no password, and `docker compose down` deletes all data.
+# Not for production: the root passwords are empty or in this file, and `docker compose down` deletes all data.
 name: millstream
 
 x-doris-environment: &doris-environment
   FE_SERVERS: fe1:172.16.80.2:9010
+  # Older images ignore it, and their scripts need root without a password. Newer ones reject a remote root without one.
+  DORIS_ROOT_PASSWORD: &doris-root-password quickstart
   # The images' JDK fails at startup if /proc/cgroups does not list `memory`, as on recent kernels.
   JAVA_TOOL_OPTIONS: -XX:-UseContainerSupport
   # Doris does not start with a proxy, and Compose passes on those of Docker's own configuration.
@@ -29,7 +31,7 @@ services:
 
   # The Doris images identify nodes by IP address, so these two have fixed addresses.
   fe:
-    image: apache/doris:fe-${DORIS_VERSION:-4.0.8}
+    image: apache/doris:fe-${DORIS_VERSION:-4.1.5}
     hostname: fe
     environment:
       <<: *doris-environment
@@ -48,7 +50,7 @@ services:
         ipv4_address: 172.16.80.2
 
   be:
-    image: apache/doris:be-${DORIS_VERSION:-4.0.8}
+    image: apache/doris:be-${DORIS_VERSION:-4.1.5}
     hostname: be
     environment:
       <<: *doris-environment
@@ -66,6 +68,8 @@ services:
   doris-setup:
     image: mysql:8.4
     entrypoint: [bash, /doris-setup.sh]
+    environment:
+      DORIS_ROOT_PASSWORD: *doris-root-password
     volumes:
       - ./doris-setup.sh:/doris-setup.sh:ro
     depends_on: [be]

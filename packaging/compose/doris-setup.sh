@@ -2,7 +2,10 @@
 # Waits until Doris can create a table, then creates the user with the privileges of docs/sink-doris.md.
 set -euo pipefail
 
-doris() { mysql --host=fe --port=9030 --user=root --connect-timeout=5 --execute="$1"; }
+as_root() { MYSQL_PWD=$1 mysql --host=fe --port=9030 --user=root --connect-timeout=5 --execute="$2"; }
+
+# Older images leave root without a password.
+doris() { as_root "$DORIS_ROOT_PASSWORD" "$1" || as_root "" "$1"; }
 
 # A BE is alive some seconds before it has reported its disks, so only creating a table shows that it is ready.
 until error=$(doris "

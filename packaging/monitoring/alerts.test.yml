@@ -173,3 +173,21 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, kind: delayed, severity: warning }
             exp_annotations: { summary: "bad is not healthy: delayed" }
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_pause_end_time_seconds{pipeline="planned"}', values: 7200x30 }
+      - { series: 'millstream_replication_lag_seconds{pipeline="planned"}', values: 600+60x30 }
+      - { series: 'millstream_epochs_total{pipeline="planned"}', values: 7x30 }
+      - { series: 'millstream_away_seconds{pipeline="planned",side="doris"}', values: 0+60x30 }
+      - { series: 'millstream_problems{pipeline="planned",kind="delayed"}', values: 1x30 }
+      - { series: 'millstream_source_log_retention_seconds{pipeline="planned"}', values: 3600x30 }
+    alert_rule_test:
+      - { alertname: MillstreamLag, eval_time: 30m }
+      - { alertname: MillstreamNothingCommitted, eval_time: 30m }
+      - { alertname: MillstreamServerAway, eval_time: 30m }
+      - { alertname: MillstreamUnhealthy, eval_time: 30m }
+      - alertname: MillstreamLogRetention
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { pipeline: planned, severity: critical }
+            exp_annotations: { summary: "The source may soon purge binlogs that planned still needs" }

@@ -1,4 +1,5 @@
 # Prometheus alert rules. docs/on-call.md explains how to respond to each alert.
+# During `millstream pause --for`, a lag or an outage raises none.
 groups:
   - name: millstream
     rules:
@@ -10,14 +11,19 @@ groups:
           summary: "No millstream process of {{ $labels.pipeline }} is reachable"
       - alert: MillstreamUnhealthy
         # Every problem of `status` that has no alert of its own, except a pause.
-        expr: millstream_problems{kind!~"paused|unavailable|quarantined|refused|differs"} > 0
+        expr: >-
+          millstream_problems{kind!~"paused|unavailable|quarantined|refused|differs"} > 0
+          unless (millstream_problems{kind=~"stalled|unproven|delayed"} and on (pipeline) millstream_pause_end_time_seconds)
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.pipeline }} is not healthy: {{ $labels.kind }}"
       - alert: MillstreamLag
         # A lag that long flush intervals cause is healthy. The delay of a source that is a replica is not judged.
-        expr: millstream_replication_lag_seconds > 300 unless (millstream_healthy == 1 and millstream_source_delay_seconds <= 300)
+        expr: >-
+          millstream_replication_lag_seconds > 300
+          unless (millstream_healthy == 1 and millstream_source_delay_seconds <= 300)
+          unless on (pipeline) millstream_pause_end_time_seconds
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -29,13 +35,14 @@ groups:
           unless millstream_replication_lag_seconds < 60
           unless millstream_healthy == 1
           unless ignoring (state) millstream_state{state="paused"} == 1
+          unless on (pipeline) millstream_pause_end_time_seconds
           unless ignoring (role) millstream_role{role="waiting"} == 1
         for: 10m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.pipeline }} is lagging and is not committing any data"
       - alert: MillstreamServerAway
-        expr: millstream_away_seconds > 300
+        expr: millstream_away_seconds > 300 unless on (pipeline) millstream_pause_end_time_seconds
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.pipeline }}: {{ $labels.side }} is unavailable"

@@ -7,7 +7,9 @@ use proptest::prelude::*;
 
 type Body = fn(&[u8]);
 
-const TARGETS: [(&str, Body); 13] = [
+const TARGETS: [(&str, Body); 15] = [
+    ("statement", crate::fuzz::statement::run),
+    ("literal", crate::fuzz::literal::run),
     ("resume", crate::fuzz::resume::run),
     ("round_trip", crate::fuzz::round_trip::run),
     ("event", event::run),
@@ -48,6 +50,17 @@ fn generated_values_come_back() {
     for _ in 0..5000 {
         rng.fill(&mut choices);
         crate::fuzz::round_trip::run(&choices);
+    }
+}
+
+#[test]
+fn generated_statements_and_literals_are_read_as_their_parts_say() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut choices = [0; 200];
+    for _ in 0..30_000 {
+        rng.fill(&mut choices);
+        crate::fuzz::statement::run(&choices);
+        crate::fuzz::literal::run(&choices[..rng.usize(..12)]);
     }
 }
 

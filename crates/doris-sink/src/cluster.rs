@@ -194,7 +194,8 @@ impl Cluster {
     fn bad_column(self, name: &str, non_ascii: bool) -> Option<&'static str> {
         let lower = name.to_ascii_lowercase();
         // millstream itself adds such columns to the source's: for `keep_deleted`, for mirrors and for repeated times.
-        let is_own = ["_ms_deleted_at", crate::table::ROW_ID].contains(&name) || name.starts_with("_ms_fold");
+        let is_own = ["_ms_deleted_at", crate::load_clock::LOADED_AT, crate::table::ROW_ID].contains(&name)
+            || name.starts_with("_ms_fold");
         if lower.starts_with("_ms_") && !is_own || lower.starts_with("__doris_") {
             return Some("names that start with _ms_ or __DORIS_ are reserved for millstream and Doris");
         }

@@ -29,12 +29,13 @@ pub use crate::client::ownership::marks::{Numbers, mark_columns};
 pub use crate::client::removal::Removal;
 pub use crate::client::removal::remnants::Remnant;
 pub use crate::client::removal::sweep::StaleRows;
-pub use crate::client::sql::Sql;
 pub use crate::client::sql::copy::{Copied, RowSet};
+pub use crate::client::sql::idle::IdleSessions;
 pub use crate::client::sql::key_ranges::KeyRange;
 pub use crate::client::sql::optional::limiting_unknown_errors;
 pub use crate::client::sql::sessions::{SESSIONS, on_session};
 pub use crate::client::sql::shards::Shard;
+pub use crate::client::sql::{Sql, literal};
 pub use crate::cluster::Cluster;
 pub use crate::columns::with_nulls;
 pub use crate::definition::{Carried, recreate};
@@ -93,4 +94,10 @@ pub mod verify {
         Dialect, Field, KeyPart, Layout, LeftOut, LoadSums, LoadedRows, RowHash, RowHasher, RowText, Session, SinkKey,
         SinkRange, StoredRow, Sums, is_hashed, line_hash, plain_decimal,
     };
+}
+pub use crate::load_clock::LOADED_AT;
+
+/// See [`LOADED_AT`].
+pub mod load_clock {
+    pub use crate::load_clock::{cut, now, pass, text};
 }

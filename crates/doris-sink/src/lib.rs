@@ -45,6 +45,7 @@ pub mod internal;
 mod jsonl;
 mod label;
 mod layout;
+mod load_clock;
 mod merged;
 mod mirror;
 mod mutex;

@@ -51,7 +51,7 @@ const REJECTED: &[&str] = &[
     "of an expression tree",
     // Unsupported features.
     "not support", "not supported", "doesn't support", "unsupported", "only support", "only supports", "only supported",
-    "just support", "not implemented", "forbidden in", "disable to create", "has been deprecated",
+    "just support", "not implemented", "forbidden in", "disable to create", "deprecated", "no longer allowed",
     // Rejected schema changes.
     "can not add", "cannot add", "can't add", "can not alter", "can not change", "can not drop", "can not modify",
     "can't modify", "can not set", "column … cannot be dropped", "shorten", "nothing is changed", "user cancelled",

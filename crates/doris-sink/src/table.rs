@@ -244,7 +244,7 @@ pub struct FoundTable {
     pub table: ExistingTable,
     /// Columns that a load can omit even if they are NOT NULL, because they have a default or are AUTO_INCREMENT.
     pub filled: Vec<String>,
-    /// Whether the table has `CLUSTER BY`. Doris rejects partial updates on such a table.
+    /// Whether the table has a sort key (`CLUSTER BY`, or `ORDER BY` in Doris 4.1). Doris rejects partial updates on such a table.
     pub clustered: bool,
     /// Its partitions.
     pub partitions: Partitions,

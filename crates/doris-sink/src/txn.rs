@@ -173,6 +173,8 @@ pub(crate) struct LoadMachine {
     running_waited: Duration,
     too_many_versions: u32,
     pending: Option<Failure>,
+    /// Whether a checkpoint lists the load, so that an earlier attempt may have committed it.
+    pub(crate) is_checkpointed: bool,
     rng: fastrand::Rng,
 }
 
@@ -196,6 +198,7 @@ impl LoadMachine {
             running_waited: Duration::ZERO,
             too_many_versions: 0,
             pending: None,
+            is_checkpointed: false,
             rng,
         }
     }
@@ -221,6 +224,7 @@ impl LoadMachine {
     fn finished(&self, txn_id: Option<u64>) -> Next {
         match self.two_phase {
             TwoPhase::No => (NOW, Step::Done { txn_id }),
+            TwoPhase::Yes if self.is_checkpointed => (NOW, Step::Done { txn_id: None }),
             // A two-phase load is committed only after its checkpoint, and no checkpoint includes this load yet.
             TwoPhase::Yes => {
                 let text =

@@ -111,6 +111,7 @@ struct Inner {
     source_lost: bool,
     /// Whether the run would have retried it, if it had not been asked to stop.
     is_cut_short: bool,
+    is_planned: bool,
     better_host: Option<usize>,
     reason: Option<StopReason>,
     source: Option<Box<dyn core::error::Error + Send + Sync>>,
@@ -144,6 +145,17 @@ impl RunError {
         Self::of(RunErrorKind::Away, text)
     }
 
+    /// Restarts the pipeline although nothing has failed.
+    pub(crate) fn planned_restart(text: impl Into<String>) -> Self {
+        let mut error = Self::retryable(text);
+        error.0.is_planned = true;
+        error
+    }
+
+    pub(crate) fn is_planned_restart(&self) -> bool {
+        self.0.is_planned
+    }
+
     fn of(kind: RunErrorKind, text: impl Into<String>) -> Self {
         Self(Box::new(Inner {
             kind,
@@ -153,6 +165,7 @@ impl RunError {
             inside: None,
             source_lost: false,
             is_cut_short: false,
+            is_planned: false,
             better_host: None,
             reason: None,
             source: None,

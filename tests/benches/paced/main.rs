@@ -17,8 +17,8 @@ use clap::builder::PossibleValuesParser;
 use millstream_tests::engine;
 
 use run::{Measurement, Run};
-use scenario::{Goal, Scenario};
-use source::Source;
+use scenario::{Goal, Scenario, Work};
+use source::{Data, Source};
 
 const DEFAULT_LOAD_SPEED: f64 = 10.0;
 
@@ -76,8 +76,8 @@ fn median(runs: &[Measurement], figure: Figure) -> Option<f64> {
     values.get(values.len() / 2).copied()
 }
 
-/// Runs a scenario's rounds. Returns the goals that it misses.
-fn measure(args: &Args, scenario: &Scenario, source: &mut Source) -> Vec<Goal> {
+/// Runs a scenario's rounds. Returns the goals that it misses. `plain` has the CPU seconds of the plain table.
+fn measure(args: &Args, scenario: &Scenario, source: &mut Source, plain: &mut Vec<(Work, f64)>) -> Vec<Goal> {
     println!("{} on {}", scenario.name, scenario.flavor());
     let (mut current, mut baseline) = (Vec::new(), Vec::new());
     for _ in 0..args.rounds {
@@ -92,6 +92,17 @@ fn measure(args: &Args, scenario: &Scenario, source: &mut Source) -> Vec<Goal> {
     if let (Some(time), Some(cpu), Some(loads)) = (time, ratio(|run| run.cpu_seconds), loads) {
         println!("  relative to the baseline: time {time:.2}, CPU time {cpu:.2}, loads {loads:.2}");
     }
+
+    let cpu = median(&current, |run| run.cpu_seconds).unwrap_or_default();
+    if scenario.name.starts_with("plain_") {
+        plain.push((scenario.work, cpu));
+    }
+    let same_work = plain.iter().find(|(work, _)| *work == scenario.work && matches!(scenario.data, Data::Mixed(..)));
+    let cost = same_work.map(|(_, plain_cpu)| cpu / plain_cpu);
+    if let Some(cost) = cost {
+        println!("  CPU time relative to the plain table: {cost:.2}");
+    }
+
     let is_missed = |goal: &Goal| match *goal {
         Goal::MinStreams(min) => median(&current, |run| run.streams) < Some(min),
         Goal::MaxSeconds(max) => median(&current, |run| run.seconds) > Some(max),
@@ -100,6 +111,7 @@ fn measure(args: &Args, scenario: &Scenario, source: &mut Source) -> Vec<Goal> {
         Goal::MaxRoundTrips(max) => median(&current, |run| run.round_trips) > Some(max),
         Goal::MaxTimeRatio(max) => time > Some(max),
         Goal::MaxLoadRatio(max) => loads > Some(max),
+        Goal::MaxCost(max) => cost > Some(max),
     };
     scenario.goals.iter().copied().filter(is_missed).collect()
 }
@@ -108,10 +120,11 @@ fn main() -> ExitCode {
     let (args, mut scenarios, mut exit) = (Args::parse(), scenario::all(), ExitCode::SUCCESS);
     scenarios.retain(|scenario| args.scenarios.is_empty() || args.scenarios.iter().any(|name| name == scenario.name));
     let has_goals = args.size == 1.0 && args.load_speed == DEFAULT_LOAD_SPEED;
+    let mut plain = Vec::new();
     for group in scenarios.chunk_by(|a, b| (a.flavor(), a.data) == (b.flavor(), b.data)) {
         let mut source = Source::start(group[0].flavor(), group[0].data, args.size);
         for scenario in group {
-            let missed = measure(&args, scenario, &mut source);
+            let missed = measure(&args, scenario, &mut source, &mut plain);
             if has_goals && !missed.is_empty() {
                 println!("  MISSED: {missed:?}");
                 exit = ExitCode::FAILURE;

@@ -29,10 +29,17 @@ pub(crate) enum Goal {
     MaxRoundTrips(f64),
     MaxTimeRatio(f64),
     MaxLoadRatio(f64),
+    /// The CPU time relative to that of the `plain_` scenario with the same work, if that runs too.
+    MaxCost(f64),
 }
 
 /// The ratio up to which two runs count as equal.
 const NOISE: f64 = 1.05;
+
+const MASKS: &str = "sink.hash_key = '5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e'
+[[table]]
+match = 'paced.t'
+columns = { login = 'hash(lower(login))', name = 'mask(name, 3, 4)' }";
 
 #[derive(Clone, Copy)]
 pub(crate) struct Scenario {
@@ -53,7 +60,7 @@ impl Scenario {
     }
 
     const fn decoupled(self, name: &'static str) -> Self {
-        let goals = &[Goal::MinStreams(3.0), Goal::MaxLoads(32.0), Goal::AllBackends];
+        let goals = &[Goal::MinStreams(6.0), Goal::MaxLoads(32.0), Goal::AllBackends];
         Self { name, goals, settings: "sink.delivery = 'label'", like: "cloud", ..self }
     }
 
@@ -68,12 +75,12 @@ impl Scenario {
 
 /// Consecutive scenarios with the same data and flavor share their source.
 pub(crate) fn all() -> Vec<Scenario> {
-    use Goal::{AllBackends, MaxLoadRatio, MaxLoads, MaxRoundTrips, MaxSeconds, MaxTimeRatio, MinStreams};
+    use Goal::{AllBackends, MaxCost, MaxLoadRatio, MaxLoads, MaxRoundTrips, MaxSeconds, MaxTimeRatio, MinStreams};
     use Speed::{PerLoad, Shared, Unlimited};
     use Work::{Backlog, Burst, DistantSnapshot, Live, Snapshot};
 
     let new = Scenario::new;
-    let (busy, few_loads) = (&[MinStreams(5.0), MaxLoads(32.0), AllBackends], &[MaxLoads(70.0)]);
+    let (busy, few_loads) = (&[MinStreams(7.0), MaxLoads(32.0), AllBackends], &[MaxLoads(70.0)]);
     let snapshot = new("snapshot", Data::Big, Snapshot, PerLoad, busy);
     let backlog = new("backlog", Data::Big, Backlog, PerLoad, busy);
     let small_loads = new("small_loads", Data::Big, Backlog, PerLoad, &[MinStreams(2.0), MaxLoads(130.0), AllBackends]);
@@ -82,6 +89,12 @@ pub(crate) fn all() -> Vec<Scenario> {
     let tables = new("far_tables", Data::ManyTables, DistantSnapshot, Unlimited, &[MaxRoundTrips(600.0)]);
     let backlog_100 = new("backlog_100", Data::Spread(100), Backlog, PerLoad, &[MaxSeconds(28.0)]);
     let keyless = new("keyless", Data::Keyless, Snapshot, PerLoad, &[MaxSeconds(25.0)]);
+
+    let plain = Data::Mixed("", "");
+    let decimals = Data::Mixed("DECIMAL(12,2)", "DECIMAL(65,30)");
+    let separators = Data::Mixed("'user'", "IF($id % 10000, 'user', CHAR(1))");
+    let masked = |name, work| Scenario { settings: MASKS, ..new(name, plain, work, Unlimited, &[MaxCost(2.2)]) };
+    let cheap = &[MaxCost(1.6)];
     vec![
         snapshot,
         snapshot.decoupled("snapshot_decoupled"),
@@ -104,6 +117,15 @@ pub(crate) fn all() -> Vec<Scenario> {
         new("snapshot_1000", Data::Spread(1000), Snapshot, PerLoad, &[MaxSeconds(75.0)]),
         new("backlog_1000", Data::Spread(1000), Backlog, PerLoad, &[MaxSeconds(90.0)]),
         Scenario { settings: "sink.keyless = 'append'", ..keyless },
+        new("plain_snapshot", plain, Snapshot, Unlimited, &[]),
+        new("plain_backlog", plain, Backlog, Unlimited, &[]),
+        masked("masks_snapshot", Snapshot),
+        masked("masks_backlog", Backlog),
+        new("decimals_snapshot", decimals, Snapshot, Unlimited, cheap),
+        new("decimals_backlog", decimals, Backlog, Unlimited, cheap),
+        new("separators_snapshot", separators, Snapshot, Unlimited, cheap),
+        new("separators_backlog", separators, Backlog, Unlimited, cheap),
+        new("mirror_snapshot", Data::Mixed(" PRIMARY KEY", ""), Snapshot, Unlimited, cheap),
         new("burst", Data::Empty, Burst, PerLoad, &[AllBackends]),
         new("live", Data::Empty, Live(2000), PerLoad, &[MaxLoadRatio(NOISE)]),
         new("live_heavy", Data::Empty, Live(10_000), PerLoad, &[MaxLoadRatio(NOISE)]),

@@ -9,6 +9,15 @@ const SEED_ROWS: u32 = 1000;
 const BIG_COPIES: u32 = 2000;
 const BIG_TABLE: &str = "CREATE TABLE t (id BIGINT PRIMARY KEY, n INT, at DATETIME, note VARCHAR(500))";
 const BIG_VALUES: &str = "$id, i, NOW(), REPEAT(digest, 14)";
+/// Sixteen columns of the usual types.
+const MIXED_TABLE: &str =
+    "CREATE TABLE t (id BIGINT PRIMARY KEY, a INT, b INT, c BIGINT, price DECIMAL(12,2), tax DECIMAL(12,2),
+    score DOUBLE, created DATETIME, updated DATETIME(6), paid TIMESTAMP NULL, day DATE, state ENUM('new', 'paid'),
+    login VARCHAR(40), name VARCHAR(100), url VARCHAR(200), body TEXT) CHARSET utf8mb4";
+const MIXED_VALUES: &str =
+    "$id, i, i * 7, $id * 1234567, $id / 100, $id / 7, $id / 3, NOW() - INTERVAL $id SECOND, NOW(6),
+    NOW(), CURDATE(), 1 + i % 2, CONCAT('user', $id), CONCAT('张三 ', digest), CONCAT('https://example.com/', digest),
+    JSON_OBJECT('k', digest, 'v', $id)";
 /// The transactions that fill each table of [`Data::Spread`].
 const SPREAD_ROUNDS: u32 = 100;
 
@@ -22,6 +31,8 @@ pub(crate) enum Data {
     Spread(u32),
     /// The rows of [`Data::Big`] in a table without a key.
     Keyless,
+    /// 2,000,000 rows of [`MIXED_TABLE`], also in the binlog. The first text is replaced by the second in their SQL.
+    Mixed(&'static str, &'static str),
     /// 2,000,000 narrow rows with a `CHAR(32)` key.
     Uuids,
     /// 500 tables of 100 rows.
@@ -99,6 +110,11 @@ impl Source {
             Data::Keyless => {
                 self.sql(&BIG_TABLE.replace(" PRIMARY KEY", ""));
                 self.write_burst();
+            }
+            Data::Mixed(from, to) => {
+                self.sql(&format!("{}; {LOG_AS_OLD}", MIXED_TABLE.replace(from, to)));
+                let values = MIXED_VALUES.replace(from, to);
+                (0..self.scaled(BIG_COPIES)).for_each(|_| self.insert("t", &values, SEED_ROWS));
             }
             Data::Uuids => {
                 self.sql("CREATE TABLE t (id CHAR(32) PRIMARY KEY, n INT)");

@@ -91,7 +91,7 @@ use socket::{Connector, Listener, Socket};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use table::Data;
@@ -134,7 +134,8 @@ const LOG_LIMIT: usize = 20_000;
 const CLEAN_MS: i64 = 30_000;
 
 pub(crate) struct Shared {
-    opts: SimOptions,
+    installed: SimOptions,
+    upgraded: OnceLock<SimOptions>,
     clock: Clock,
     world: Mutex<World>,
     knobs: Mutex<Knobs>,
@@ -166,6 +167,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Shared {
+    fn opts(&self) -> &SimOptions {
+        self.upgraded.get().unwrap_or(&self.installed)
+    }
+
     /// Locks the cluster state, and publishes the transactions that are due.
     fn world(&self) -> MutexGuard<'_, World> {
         let mut world = lock(&self.world);
@@ -193,11 +198,11 @@ impl Shared {
 
     /// The simulated release.
     fn release(&self) -> Release {
-        self.opts.release
+        self.opts().release
     }
 
     fn is_cloud(&self, table: &str) -> bool {
-        self.opts.cloud || self.standing(table, |f| (*f == Fault::Cloud).then_some(())).is_some()
+        self.opts().cloud || self.standing(table, |f| (*f == Fault::Cloud).then_some(())).is_some()
     }
 
     /// Selects the wording of a table's transaction errors.
@@ -433,7 +438,8 @@ impl DorisSim {
             be_restart: bes.iter().map(|_| tokio::sync::Notify::new()).collect(),
             be_ports: bes.into_iter().map(BePort::new).collect(),
             publish_held: AtomicBool::new(false),
-            opts,
+            installed: opts,
+            upgraded: OnceLock::new(),
         });
         let mut tasks = Vec::new();
         for i in 0..shared.be_ports.len() {
@@ -456,7 +462,7 @@ impl DorisSim {
                 tokio::select! {
                     biased;
                     () = front.fe_restart.notified() => {}
-                    () = accept(|cx| fe.poll_accept(cx), |s| fe::serve(s, front.clone(), front.opts.fe_role)) => {}
+                    () = accept(|cx| fe.poll_accept(cx), |s| fe::serve(s, front.clone(), front.opts().fe_role)) => {}
                     () = accept(|cx| sql.poll_accept(cx), |s| sql::serve(s, front.clone())) => {}
                 }
             }
@@ -506,12 +512,12 @@ impl DorisSim {
 
     /// The test account, which may manage and load tables. [`Self::sql`] has all privileges.
     pub fn user(&self) -> &str {
-        &self.shared.opts.user
+        &self.shared.opts().user
     }
 
     /// The password of the test account.
     pub fn password(&self) -> &str {
-        &self.shared.opts.password
+        &self.shared.opts().password
     }
 
     /// Sets a fault.
@@ -556,6 +562,30 @@ impl DorisSim {
         self.shared.clock.advance(by);
         let now = self.shared.clock.now_ms();
         lock(&self.shared.world).clean(now);
+    }
+
+    /// Restarts all nodes with a later release. The tables keep their index format, and the cluster keeps its value of
+    /// `enable_unicode_name_support`. A cluster can be upgraded once.
+    pub fn upgrade(&self, profile: Profile) {
+        const INDEX_FORMAT: &str = "inverted_index_storage_format";
+        let old = self.shared.opts().clone();
+        if old.release < Release::V4_0 {
+            self.sql("SET GLOBAL enable_unicode_name_support = false").expect("every release has this variable");
+        }
+
+        let mut world = lock(&self.shared.world);
+        for table in world.dbs.values_mut().flat_map(|db| db.tables.values_mut()) {
+            if table.schema.property(INDEX_FORMAT).is_none() {
+                let format = sql::usual_index_format(old.release).to_owned();
+                Arc::make_mut(&mut table.schema).properties.push((INDEX_FORMAT.to_owned(), format));
+            }
+        }
+        let SimOptions { release, version, .. } = SimOptions::profile(profile);
+        self.shared.upgraded.set(SimOptions { release, version, ..old }).expect("it was upgraded before");
+        drop(world);
+
+        self.restart_fe();
+        (0..self.be_addrs().len()).for_each(|index| self.restart_be(index));
     }
 
     /// Restarts the FE, which resets its connections and loses the transactions in PREPARE.

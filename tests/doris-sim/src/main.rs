@@ -29,7 +29,7 @@ struct Args {
     /// The user's password. Default: the environment variable DORIS_PASSWORD, or no password.
     #[arg(long)]
     password: Option<String>,
-    /// Doris version to imitate: 2.1, 3.0, 3.1, 4.0 or cloud (4.0 in compute-storage decoupled mode). Default: the
+    /// Doris version to imitate: 2.1, 3.0, 3.1, 4.0, 4.1 or cloud (4.0 in compute-storage decoupled mode). Default: the
     /// environment variable MILLSTREAM_DORIS_LIKE, or 4.0.
     #[arg(long, value_parser = Profile::parse)]
     like: Option<Profile>,

@@ -18,7 +18,7 @@ pub enum Dialect {
     TStatus,
 }
 
-/// A Doris release line. It decides all version-specific behaviour, except what has changed since 2.1.0.
+/// A Doris release line. It decides all version-specific behaviour, except what has changed since 2.1.0, and in 4.1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
     /// 2.1.
@@ -65,16 +65,18 @@ pub enum Profile {
     V3_1,
     /// 4.0.
     V4_0,
+    /// 4.1.5: like 4.0, except for the index format V1, the sort key's clause, and escapes in a column's new comment.
+    V4_1,
     /// 4.0 in decoupled mode, where merge-on-write tables reject two-phase commit.
     Cloud,
 }
 
 impl Profile {
     /// All profiles.
-    pub const ALL: [Self; 5] = [Self::V2_1, Self::V3_0, Self::V3_1, Self::V4_0, Self::Cloud];
+    pub const ALL: [Self; 6] = [Self::V2_1, Self::V3_0, Self::V3_1, Self::V4_0, Self::V4_1, Self::Cloud];
 
     /// The names that [`parse`](Self::parse) accepts, formatted for error messages.
-    pub const NAMES: &str = "2.1, 3.0, 3.1, 4.0 or cloud";
+    pub const NAMES: &str = "2.1, 3.0, 3.1, 4.0, 4.1 or cloud";
 
     /// The profile of that name.
     pub fn parse(name: &str) -> Result<Self, String> {
@@ -83,6 +85,7 @@ impl Profile {
             "3" | "3.0" => Self::V3_0,
             "3.1" => Self::V3_1,
             "4" | "4.0" => Self::V4_0,
+            "4.1" => Self::V4_1,
             "cloud" => Self::Cloud,
             _ => return Err(format!("unknown Doris version `{name}`; use {}", Self::NAMES)),
         })
@@ -105,7 +108,7 @@ impl Profile {
             Self::V2_1 => Release::V2_1,
             Self::V3_0 => Release::V3_0,
             Self::V3_1 => Release::V3_1,
-            Self::V4_0 | Self::Cloud => Release::V4_0,
+            Self::V4_0 | Self::V4_1 | Self::Cloud => Release::V4_0,
         }
     }
 }
@@ -175,6 +178,10 @@ impl SimOptions {
         self.version == "doris-2.1.0"
     }
 
+    pub(crate) fn is_4_1(&self) -> bool {
+        self.version.starts_with("doris-4.1.")
+    }
+
     pub(crate) fn default_group_interval_ms(&self) -> i64 {
         crate::clock::millis(Duration::from_millis(self.group_commit_interval_ms))
     }
@@ -215,6 +222,7 @@ impl SimOptions {
                 Release::V2_1 => "doris-2.1.10",
                 Release::V3_0 => "doris-3.0.3",
                 Release::V3_1 => "doris-3.1.0",
+                Release::V4_0 if profile == Profile::V4_1 => "doris-4.1.5",
                 Release::V4_0 => "doris-4.0.1",
             }
             .into(),

@@ -112,7 +112,7 @@ pub(crate) async fn second_phase(shared: &Shared, head: &Head, host: &str) -> An
 
 /// In decoupled mode, returns an error unless the load names a usable compute group or its account has one.
 fn compute_group(shared: &Shared, head: &Head, who: &Identity) -> Option<Refusal> {
-    if !shared.opts.cloud {
+    if !shared.opts().cloud {
         return None;
     }
     let named = head.header("cloud_cluster").filter(|name| !name.is_empty());

@@ -94,7 +94,7 @@ fn operate(head: &Head, shared: &Arc<Shared>, index: usize, db: &str, host: &str
         Err(refusal) => return refused(&refusal),
     };
     // In decoupled mode, the BE ignores the result of an abort by label.
-    let hides_errors = shared.opts.cloud && op == Op::Abort && matches!(selector, Selector::Label(_));
+    let hides_errors = shared.opts().cloud && op == Op::Abort && matches!(selector, Selector::Label(_));
     let refused = |refusal: &Refusal| match hides_errors {
         true => Some(unnamed(two_phase_json("Success", &format!("{names}abort successfully.")))),
         false => refused(refusal),
@@ -134,7 +134,7 @@ fn operate(head: &Head, shared: &Arc<Shared>, index: usize, db: &str, host: &str
     let table = format!("{db}.{}", txn.table);
     let reached = if op == Op::Commit { LostAt::Committed } else { LostAt::Aborted };
     if op == Op::Commit {
-        shared.schedule_publish(db, &txn.table, &txn.label, txn.id, clock::millis(shared.opts.publish_delay));
+        shared.schedule_publish(db, &txn.table, &txn.label, txn.id, clock::millis(shared.opts().publish_delay));
     }
     if shared.reached(&table, &txn.label, op, reached, index) {
         return None;

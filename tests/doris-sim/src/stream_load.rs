@@ -119,7 +119,7 @@ impl Stream<'_> {
     }
 
     fn client_is_gone(&self, id: i64) {
-        if self.shared.opts.rollback_on_client_gone {
+        if self.shared.opts().rollback_on_client_gone {
             self.abort(id, "client is gone");
         }
     }
@@ -196,7 +196,7 @@ impl Stream<'_> {
         let filter = self.knob(|f| if let Fault::FilterRows { rows } = f { Some(*rows) } else { None });
         let now_text = clock::format_ms(self.shared.clock.now_ms()).split('.').next().unwrap_or("").to_owned();
         let discards = self.shared.standing(&self.name, |f| (*f == Fault::DiscardRows).then_some(())).is_some();
-        let keep = match &self.shared.opts {
+        let keep = match &self.shared.opts() {
             opts if opts.counting || discards => Keep::Nothing,
             opts if opts.sums => Keep::Sums,
             _ => Keep::Rows,
@@ -340,7 +340,7 @@ impl Stream<'_> {
         }
         if let Some(err) = self.tablet_error(loader.total, &loader.batch) {
             reply.message =
-                self.tablet_message(&write_failed(shared.release(), id, err, shared.opts.limits.max_versions));
+                self.tablet_message(&write_failed(shared.release(), id, err, shared.opts().limits.max_versions));
             self.abort(id, &reply.message);
             return self.refused(conn, reply).await;
         }
@@ -378,7 +378,7 @@ impl Stream<'_> {
         };
 
         if state == TxnState::Committed {
-            shared.schedule_publish(self.db, self.table, &self.label, id, clock::millis(shared.opts.publish_delay));
+            shared.schedule_publish(self.db, self.table, &self.label, id, clock::millis(shared.opts().publish_delay));
         }
         self.acknowledge(conn, state == TxnState::Committed, committing, reply).await
     }
@@ -528,7 +528,7 @@ impl Stream<'_> {
             Some(()) => reply.to_record(Record {
                 db: self.db,
                 table: self.table,
-                user: &self.shared.opts.user,
+                user: &self.shared.opts().user,
                 client: &conn.peer(),
                 started: &clock::format_ms(self.began_ms),
                 finished: &clock::format_ms(self.shared.clock.now_ms()),
@@ -575,7 +575,7 @@ fn ms_since(started: Instant) -> u64 {
 
 /// Waits for VISIBLE as long as the FE does in a one-phase load.
 pub(crate) async fn wait_visible(shared: &Shared, db: &str, id: i64) -> bool {
-    let until = shared.clock.now_ms() + clock::millis(shared.opts.publish_wait);
+    let until = shared.clock.now_ms() + clock::millis(shared.opts().publish_wait);
     loop {
         let state = shared.world().txn(db, id).map(|t| t.state);
         // A transaction that is no longer listed was published and then purged.

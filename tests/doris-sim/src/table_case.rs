@@ -34,7 +34,7 @@ pub(crate) struct StoredNames {
 
 impl StoredNames {
     pub(crate) fn new(shared: &Shared, db: Option<&str>) -> Self {
-        let (case, mut tables) = (shared.opts.table_case, Vec::new());
+        let (case, mut tables) = (shared.opts().table_case, Vec::new());
         if case == TableCase::Insensitive {
             for (name, db) in &shared.world().dbs {
                 tables.extend(db.tables.keys().map(|table| (name.clone(), table.clone())));

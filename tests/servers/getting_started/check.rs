@@ -2,7 +2,7 @@
 
 use millstream_tests::doris::{DorisSim, Profile, SimOptions};
 use millstream_tests::engine::{Home, Output};
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 
 fn check(config: &str) -> Output {
@@ -347,4 +347,75 @@ async fn missing_doris_privileges_are_reported_with_their_grant() {
         assert!(output.stdout.contains("will be created"), "{output:?}");
         assert_eq!(sim.tables("check_rights"), Vec::<String>::new());
     }
+}
+
+#[test(quick)]
+fn a_file_is_checked_without_servers_state_or_secrets() {
+    let home = Home::new().unwrap();
+    let file = "name = 'shop'\n[source]\nurl = 'mysql://u@127.0.0.1:1'\npassword = '${NO_SUCH_VARIABLE}'\ntables = ['d.*']\n\
+        [sink]\ntype = 'doris'\nfe = ['http://127.0.0.1:1']\nsql = '127.0.0.1:1'\nuser = 'u'\npassword_file = 'absent'\n\
+        hash_key_file = 'absent'\n[state]\ndir = 'state'\n[[table]]\nmatch = 'd.t'\ncolumns.email = 'hash(email)'\n";
+    let check = |file: &str, flags: &[&str]| home.finish(Some(file), &[&["check", "--json"], flags].concat(), PATIENCE);
+
+    let valid = check(file, &["--offline"]);
+    valid.expect(0, &["source.password was not checked", "sink.password_file was", "sink.hash_key_file was"]);
+    assert!(!home.path().join("state").exists());
+
+    let invalid = check(&file.replace("hash(email)", "hash(email"), &["--offline"]);
+    assert_eq!((invalid.exit.code, &invalid.json()["cause"]), (2, &"invalid_file".into()));
+    assert_eq!(invalid.json()["problems"].as_array().unwrap().len(), 1, "{}", invalid.stdout);
+    assert_eq!(check(file, &[]).json()["cause"], "invalid_file");
+
+    std::fs::write(home.path().join("absent"), "a secret of enough length").unwrap();
+    assert_eq!(check(&file.replace("${NO_SUCH_VARIABLE}", "pw"), &[]).json()["cause"], "unreachable");
+
+    let routes = "[[route]]\nmatch = 'd.t'\nto = 'd.u'\n".repeat(2_001);
+    check(&format!("{file}{routes}"), &["--offline"]).expect(2, &["2000 with the same match"]);
+}
+
+#[test]
+fn a_check_without_the_state_does_not_advise_a_kill_and_json_logs_name_the_pipeline() {
+    let Some(server) = server::lease() else { return };
+    let Some(rig) = Rig::create(server, server::database(), "CREATE TABLE t (id INT PRIMARY KEY)") else {
+        return;
+    };
+    rig.adopt(rig.spawn_command("run --log-format json"));
+    rig.logs("running");
+    rig.catch_up(&[]);
+    for line in rig.engine_log().lines().take(2) {
+        assert_eq!(serde_json::from_str::<serde_json::Value>(line).unwrap()["pipeline"], rig.name);
+    }
+
+    let elsewhere = rig.command_with(&rig.config().replace("dir = \"state\"", "dir = \"other\""), &["check"]);
+    let elsewhere = elsewhere.expect(2, &["running with another state", "add --offline"]);
+    assert!(!elsewhere.stderr.contains("KILL"), "{}", elsewhere.stderr);
+}
+
+#[test]
+fn a_description_predicts_an_edit_as_the_state_does_and_has_no_keys() {
+    let Some(server) = server::lease() else { return };
+    let tables = "CREATE TABLE t (id VARCHAR(20) PRIMARY KEY, a INT, b INT); INSERT INTO t VALUES ('secret', 1, 2);
+        CREATE TABLE u LIKE t";
+    let Some(mut rig) = Rig::create(server, server::database(), tables) else { return };
+    rig.go_live();
+    rig.sim().sql(&rig.expand("DELETE FROM up_$db.t WHERE a = 1")).unwrap();
+    rig.expect("verify", 3, "id=secret");
+
+    let description = rig.home.finish(None, &["state", "describe"], PATIENCE).expect(0, &[]).stdout;
+    assert!(description.contains("has_extra_rows") && !description.contains("secret"), "{description}");
+    std::fs::write(rig.home.path().join("state.json"), &description).unwrap();
+
+    rig.tail = "[[table]]\nmatch = '$db.t'\nexclude = ['b']\n[[table]]\nmatch = '$db.u'\nfilter = 'a > 0'\n".to_owned();
+    let here = rig.succeeds(&["check", "--json"]).json();
+    let elsewhere = rig.config().replace("dir = \"state\"", "dir = \"/nonexistent/state\"");
+    let check = |file| rig.command_with(&elsewhere, &["check", "--json", "--against", file]);
+    assert_eq!(
+        check("state.json").expect(0, &["\"dropped_columns\":[\"b\"]", "read_again"]).json()["targets"],
+        here["targets"]
+    );
+    check("millstream.toml").expect(2, &["Create it with `millstream state describe`"]);
+
+    rig.kill();
+    rig.succeeds(&["check", "--offline"]);
+    rig.home.finish(None, &["state", "describe"], PATIENCE).expect(0, &["has_extra_rows"]);
 }

@@ -36,21 +36,28 @@ fn deliveries(default: &str) -> impl Iterator<Item = &'static str> {
     DELIVERIES.into_iter().filter(move |delivery| is_long() || *delivery == default)
 }
 
-/// Loads start small. Once they have grown, 90 % of the bytes must be in full ones.
+/// The sizes of the loads of `big`, without those of the last `rounds` of its four slots. Those are fitted to the end.
+fn load_sizes(rig: &Rig, db: &str, rounds: usize) -> Vec<u64> {
+    let mut sizes = Vec::from_iter(rig.sim().table_stats(db, "big").loads.iter().map(|load| load.bytes));
+    sizes.truncate(sizes.len().saturating_sub(4 * rounds));
+    sizes
+}
+
+/// Loads start small. Once they have grown, 90 % of the bytes must be in full ones. The source's estimate of the end may
+/// be one round too early.
 #[track_caller]
 fn assert_loads_grow_to_full_size(rig: &Rig, db: &str) {
-    let sizes = Vec::from_iter(rig.sim().table_stats(db, "big").loads.iter().map(|load| load.bytes));
+    let sizes = load_sizes(rig, db, 2);
     let first = (0..sizes.len()).find(|n| sizes[..*n].iter().sum::<u64>() >= 7 * BULK_BYTES).unwrap();
     let full: u64 = sizes[first..].iter().filter(|bytes| **bytes >= BULK_BYTES).sum();
-    assert!(full * 100 > sizes[first..].iter().sum::<u64>() * 90, "{db}: {sizes:?}");
-    assert_mostly_bulk(rig, db, 65);
+    assert!(full * 100 > sizes[first..].iter().sum::<u64>() * 90 && full >= 4 * BULK_BYTES, "{db}: {sizes:?}");
 }
 
 #[track_caller]
-fn assert_mostly_bulk(rig: &Rig, db: &str, percent: u64) {
-    let sizes = Vec::from_iter(rig.sim().table_stats(db, "big").loads.iter().map(|load| load.bytes));
+fn assert_half_is_bulk(rig: &Rig, db: &str) {
+    let sizes = load_sizes(rig, db, 1);
     let bulk: u64 = sizes.iter().filter(|bytes| **bytes >= BULK_BYTES).sum();
-    assert!(bulk * 100 > sizes.iter().sum::<u64>() * percent, "{db}: {sizes:?}");
+    assert!(bulk * 2 > sizes.iter().sum::<u64>(), "{db}: {sizes:?}");
 }
 
 /// Starts a snapshot and injects `fault` into its bulk loads. The snapshot is rate-limited until the ordinary loads
@@ -236,7 +243,7 @@ fn a_mirror_with_slow_bulk_loads_delays_no_other_table_and_survives_deletes_and_
             engine.stop();
         }
         assert_eq!(rig.run_counting_rows() > 0, kills);
-        assert_mostly_bulk(&rig, &rig.up, 50);
+        assert_half_is_bulk(&rig, &rig.up);
         assert_mirror_is_equal(&rig);
     }
 }
@@ -255,7 +262,7 @@ fn a_scan_whose_deletes_wait_for_its_last_bulk_load_ends() {
 
     rig.succeeds(&["set", "rows_per_second=0"]);
     rig.succeeds(&["wait", "--timeout", "50s"]);
-    assert_mostly_bulk(&rig, &rig.up, 50);
+    assert_half_is_bulk(&rig, &rig.up);
     rig.finish(engine);
 }
 
@@ -264,6 +271,8 @@ fn shards_share_bulk_loads() {
     for delivery in deliveries("label") {
         let Some(mut rig) = pipeline(delivery, ROWS) else { return };
         rig.split_into_shards();
+        // The end is estimated from the sizes of the tables, and the first one still has the space of all rows.
+        rig.source_sql("OPTIMIZE TABLE big, big1, big2");
         assert_eq!(rig.run_counting_rows(), ROWS);
         assert_loads_grow_to_full_size(&rig, &rig.up);
         assert_loads_grow_to_full_size(&rig, &rig.log);
@@ -280,7 +289,7 @@ fn a_backlog_arrives_in_bulk_loads(flavor: Flavor) {
         rig.wait_until_equal(&mut engine, "big");
         assert_contains(&engine.stderr(), SWITCH);
         rig.finish(engine);
-        assert_mostly_bulk(&rig, &rig.log, 50);
+        assert_half_is_bulk(&rig, &rig.log);
     }
 }
 
@@ -478,7 +487,7 @@ fn a_partial_row_during_bulk_loading_keeps_the_other_columns() {
 
 #[test]
 fn too_many_segments_make_bulk_loads_smaller() {
-    let Some(rig) = pipeline("exactly-once", 1000) else { return };
+    let Some(rig) = pipeline("exactly-once", ROWS) else { return };
     rig.sim().set(Knob::always(Fault::TabletError { err: -238, above_rows: 110 }));
     rig.run_counting_rows();
     assert!(rig.sim().knobs_fired() > 0);
@@ -488,7 +497,7 @@ fn too_many_segments_make_bulk_loads_smaller() {
 /// A load that is saved in the load log cannot be split, so its target is quarantined before the retry.
 #[test]
 fn a_saved_bulk_load_with_too_many_segments_is_retried_in_smaller_loads() {
-    let Some(mut rig) = pipeline("label", 1000) else { return };
+    let Some(mut rig) = pipeline("label", ROWS) else { return };
     rig.appends = false;
     rig.sink += "\nretry_quarantined = '1s'";
     rig.sim().set(Knob::always(Fault::TabletError { err: -238, above_rows: 110 }));
@@ -519,7 +528,7 @@ fn invalid_bulk_sizes_are_rejected() {
 /// With `MILLSTREAM_LONG`, the loads exceed 32 MiB and are therefore stored in parts.
 #[test]
 fn another_machine_sends_the_saved_bulk_loads_after_a_takeover() {
-    let (rows, bulk_rows) = if is_long() { (260_000, 32_000) } else { (1000, 100) };
+    let (rows, bulk_rows) = if is_long() { (260_000, 32_000) } else { (ROWS, 100) };
     let Some(mut rig) = pipeline("label", rows) else { return };
     if is_long() {
         (rig.flush, rig.snapshot) = ("{ bulk_bytes = '36MiB' }".to_owned(), "chunk_rows = 1000".to_owned());
@@ -528,7 +537,9 @@ fn another_machine_sends_the_saved_bulk_loads_after_a_takeover() {
     let machine = || Home::new().unwrap().env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", secret);
     rig.tail = format!("url = 's3://states/large'\nendpoint = 'http://127.0.0.1:{}'\nlease = '3s'\n", store.port);
     rig.home = machine();
-    rig.sim().set(Knob::always(Fault::TabletError { err: -235, above_rows: bulk_rows }));
+    // Only loads that have grown are rejected. The snapshot must continue until those of the history have.
+    let fault = Fault::TabletError { err: -235, above_rows: bulk_rows };
+    rig.sim().set(Knob::always(fault).table(&format!("{}.big", rig.log)));
     let mut engine = rig.spawn();
     let rejected = || rig.sim().transactions(&rig.log).into_iter().find(|txn| txn.reason.contains("-235"));
     engine.wait_until("a rejected bulk load", || rejected().is_some());

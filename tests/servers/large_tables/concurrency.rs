@@ -99,6 +99,34 @@ fn label_loads_upload_together_and_none_commits_before_the_first() {
     }
 }
 
+/// While a table's first checkpoint has uncommitted loads, no other one lists loads of that table.
+#[test]
+fn bulk_label_loads_upload_before_their_checkpoint_and_none_commits_without_it() {
+    for kills in [true, false] {
+        let Some(rig) = pipeline(1, "bulk_bytes = '128KiB'", "delivery = 'label'") else { return };
+        let mut engine = start(&rig);
+        rig.sim().set(Knob::once(HELD).table(&format!("{}.big", rig.log)));
+        rig.source_sql(&insert("big", 100..101));
+        engine.wait_until("the first load", || count(&rig, &rig.log, TxnState::Prepare) == 1);
+
+        rig.source_sql(&insert_large_rows(20));
+        engine.logs("switching to bulk loads");
+        engine.wait_until("later loads", || count(&rig, &rig.log, TxnState::Prepare) >= 3);
+        rig.assert_small_table_flows(&mut engine);
+        assert_eq!(rig.sim().row_count(&rig.log, "big"), 0);
+
+        if kills {
+            engine.kill9().unwrap();
+            wait::until("the end of the held loads", || count(&rig, &rig.log, TxnState::Prepare) <= 1);
+            assert_eq!(rig.sim().row_count(&rig.log, "big"), 0);
+            engine = rig.spawn();
+        }
+        rig.release();
+        rig.wait_until_equal(&mut engine, "big");
+        rig.finish(engine);
+    }
+}
+
 /// Sends the loads through a proxy.
 fn add_be_proxy(rig: &mut Rig) -> Proxy {
     let proxy = Proxy::start(rig.sim().be_addrs()[0]).unwrap();

@@ -121,3 +121,65 @@ fn the_summary_counts_a_merged_table_once_and_a_corrected_quarantine_is_no_error
     let log = rig.succeeds(&run).stderr;
     assert!(!log.contains("ERROR"), "{log}");
 }
+
+#[test(quick)]
+fn a_pause_survives_a_kill_and_ends_with_its_time() {
+    let Some(rig) = fixture(&["t"]) else { return };
+    rig.go_live();
+    rig.expect("pause", 0, "paused until `millstream resume`");
+    rig.source_sql("DELETE FROM t WHERE id = 1");
+
+    rig.launch();
+    rig.until("the pause", || rig.status()["state"] == "paused");
+    rig.expect("wait --timeout 1s", 1, "the stream is paused");
+    assert_eq!(rig.row_count(&rig.up, "t"), 2);
+
+    rig.expect("pause --for 2h", 0, "Z or `millstream resume`");
+    let end = rig.status()["paused"]["until"].clone();
+    rig.launch();
+    assert!(end.is_string() && rig.status()["paused"]["until"] == end, "{}", rig.status());
+
+    rig.expect("pause --for 1s", 0, "");
+    rig.catch_up(&[]);
+    assert_eq!(rig.row_count(&rig.up, "t"), 1);
+    rig.go_live();
+}
+
+#[test]
+fn a_stored_pause_ends_with_resume_or_a_run_that_has_an_end() {
+    let Some(rig) = fixture(&["t"]) else { return };
+    for command in ["resume", "run --until current"] {
+        rig.go_live();
+        rig.expect("pause", 0, "");
+        rig.kill();
+        rig.expect(command, 0, "");
+    }
+    rig.source_sql("DELETE FROM t");
+    rig.go_live();
+    assert_eq!(rig.row_count(&rig.up, "t"), 0);
+}
+
+#[test]
+fn dismiss_ends_any_warning_for_good_and_no_problem() {
+    let Some(server) = server::lease() else { return };
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1); CREATE TABLE u LIKE t; INSERT INTO u VALUES (1)";
+    let Some(rig) = Rig::create(server, server::database(), tables) else { return };
+    rig.go_live();
+    for table in ["t", "u"] {
+        rig.sim().sql(&rig.expand(&format!("DELETE FROM up_$db.{table} WHERE id = 1"))).unwrap();
+    }
+    rig.expect("verify", 3, "differ");
+    rig.expect("dismiss $db.t", 2, "A problem ends only with its fix");
+
+    let warnings =
+        || rig.status()["findings"].as_array().unwrap().iter().filter(|it| it["kind"] == "accepted_gap").count();
+    rig.expect("accept $db.*", 0, "");
+    rig.until("both warnings", || warnings() == 2);
+    rig.expect("dismiss $db.t", 0, "dismissed 1 notice");
+    rig.until("one warning", || warnings() == 1);
+
+    rig.kill();
+    assert_eq!(warnings(), 1);
+    rig.succeeds(&["dismiss", "differs from the source"]);
+    assert_eq!(warnings(), 0);
+}

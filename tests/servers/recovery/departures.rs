@@ -170,6 +170,7 @@ fn unread_changes_do_not_stop_a_reload_that_swaps_tables() {
 
     end_jobs(&rig);
     rig.logs("Replication continues with the new table");
+    rig.until("the event in the status", || rig.status()["events"].to_string().contains("lacks its last changes"));
     rig.assert_exact_after_wait(&["a"]);
     assert_eq!(rig.query("SELECT id FROM up_$db.a"), ["1", "2"]);
 }

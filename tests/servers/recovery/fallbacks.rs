@@ -34,19 +34,19 @@ fn alter_that_a_sibling_target_has_applied_needs_a_resync() {
 }
 
 #[test]
-fn swapped_and_recreated_source_tables_need_a_resync() {
+fn swapped_and_recreated_source_tables_resume_with_their_histories() {
+    const REPLACED: [&str; 3] = ["a", "swapped", "recreated"];
     let Some(rig) = on_mysql() else { return };
-    let tables = ["a", "swapped", "recreated"];
-    rig.create_tables(&tables[1..]);
+    rig.create_tables(&REPLACED[1..]);
     rig.go_live();
-    rig.quarantine(&tables);
+    rig.quarantine(&REPLACED);
     rig.source_sql("DELETE FROM a WHERE id = 1; RENAME TABLE a TO t, swapped TO a, t TO swapped");
     rig.source_sql("DROP TABLE recreated; CREATE TABLE recreated LIKE b");
     rig.write(&["a", "b", "recreated"]);
     rig.assert_exact_after_wait(&["b"]);
-    rig.expect("retry $db.*", 2, "stays quarantined");
-    tables.iter().for_each(|table| assert_needs_resync(&rig, table, "renamed, replaced"));
-    rig.assert_exact_after_wait(&tables);
+
+    rig.expect("retry $db.*", 0, "resumes from the binlog");
+    rig.assert_exact_after_wait(&["a", "b", "swapped", "recreated"]);
 }
 
 #[test]

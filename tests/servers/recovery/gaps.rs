@@ -103,6 +103,30 @@ fn a_replaced_partition_is_compared_in_spite_of_a_retention() {
 }
 
 #[test]
+fn a_replaced_partition_is_found_among_many_newer_ones() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.source_sql(
+        "CREATE TABLE dated (id INT PRIMARY KEY, day DATE NOT NULL);
+         INSERT INTO dated SELECT seq, '2100-01-01' + INTERVAL seq MONTH FROM seq_1_to_20",
+    );
+    rig.tail = "[[table]]\nmatch = '$db.dated'\npartition = { by = 'day', every = 'month' }".to_owned();
+    rig.run_well();
+    rig.run_well();
+
+    let (_, partitions) = rig.sql(&rig.expand("SHOW PARTITIONS FROM up_$db.dated")).unwrap();
+    let mut names = Vec::from_iter(partitions.iter().filter_map(|row| row[1].clone()));
+    names.sort();
+    rig.sql(&rig.expand("DELETE FROM up_$db.dated WHERE id = 2")).unwrap();
+    rig.sim().replace_partition(&rig.up, "dated", &names[1]);
+
+    rig.expect("run --until current", 1, "the run ended with a gap: up_$db.dated");
+    rig.follow(&rig.expect("status --exit-code", 3, "lacks changes"), "resync");
+    rig.run_well();
+    assert_eq!(rig.row_count(&rig.up, "dated"), 20);
+}
+
+#[test]
 fn gap_in_a_target_with_dropped_rows_needs_the_advised_resync() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.appends = false;

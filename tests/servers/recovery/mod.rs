@@ -13,6 +13,7 @@ mod fallbacks;
 mod freshness;
 mod gaps;
 mod isolation;
+mod load_times;
 mod lossless;
 mod many_tables;
 mod missing_values;

@@ -25,7 +25,7 @@ fn status_names_lost_rollups_until_they_are_created_again() {
 }
 
 #[test]
-fn without_the_drop_privilege_one_work_table_remains_and_is_named() {
+fn without_the_drop_privilege_one_empty_work_table_remains() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.appends = false;
     rig.query("CREATE USER 'cdc' IDENTIFIED BY 'doris'");
@@ -61,11 +61,10 @@ fn without_the_drop_privilege_one_work_table_remains_and_is_named() {
     rig.expect("resume", 0, "");
     rig.assert_exact_after_wait(&["a", "b"]);
     rig.until("one work table", || work_tables(&rig, &rig.up) == Vec::from_iter(abandoned()));
-    let statement = format!("DROP TABLE `{}`.`{}`;", rig.up, abandoned().unwrap());
-    rig.until("the warning", || rig.status_text().contains(&statement));
-    assert_eq!(rig.status_text().matches("work table").count(), 1);
+    rig.until("its truncation", || rig.row_count(&rig.up, &abandoned().unwrap()) == 0);
+    assert!(!rig.status_text().contains("work table"));
     rig.kill();
-    rig.expect("status", 0, &statement);
+    let statement = format!("DROP TABLE `{}`.`{}`;", rig.up, abandoned().unwrap());
     rig.expect("retire rig", 0, &statement);
 }
 

@@ -148,6 +148,25 @@ fn truncation_right_after_a_rebuild_is_found() {
 }
 
 #[test]
+fn an_own_truncate_that_doris_executes_late_is_a_gap() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.go_live();
+    rig.fault("REPLACE WITH", Fault::StatementFails { message: "Syntax error in line 1".to_owned() });
+    rig.sim().set(Knob::once(Fault::TruncateLate { ms: 3_600_000 }));
+    rig.source_sql("TRUNCATE a; INSERT INTO a (id) VALUES (7)");
+    rig.until("the TRUNCATE", || rig.sim().take_statements().iter().any(|it| it.starts_with("TRUNCATE")));
+    rig.launch();
+    rig.assert_exact_after_wait(&["b"]);
+    rig.until("the new row", || rig.query("SELECT id FROM up_$db.a") == ["7"]);
+
+    rig.sim().advance(Duration::from_secs(3600));
+    rig.logs("lacks changes");
+    close_gap(&rig, "a", "--sweep");
+    rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
 fn renamed_shard_keeps_the_gap_of_its_history() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.create_tables(&["shard_1"]);

@@ -325,3 +325,53 @@ fn random_workload_stays_exact_with_quarantines_and_kills() {
         random_workload_stays_exact(rig, seed, delivery);
     }
 }
+
+#[test(quick)]
+fn a_history_resumes_through_schema_changes_that_its_sibling_has_passed() {
+    let Some(rig) = on_mysql() else { return };
+    rig.go_live();
+    rig.fault("log_$db.a", REJECTED);
+    rig.write(&["a"]);
+    rig.quarantined("a", 1);
+
+    for change in ["ADD w INT DEFAULT 7", "RENAME COLUMN v TO text", "MODIFY n BIGINT", "DROP w"] {
+        rig.source_sql(&format!("ALTER TABLE a {change}"));
+        rig.write(&["a", "b"]);
+    }
+    rig.expect("wait --timeout 100s --target up_$db.a", 0, "Complete");
+
+    rig.clear_faults();
+    rig.retry();
+    rig.assert_exact_after_wait(&["a", "b"]);
+    assert_eq!(rig.history_of("a", &["id"]).len(), 2 + 5 * 4);
+    assert_eq!(rig.status()["counters"]["snapshot_rows"], 4);
+}
+
+#[test]
+fn a_history_that_fails_again_in_its_turn_lets_its_sibling_continue() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.sink = "retry_quarantined = \"1s\"".to_owned();
+    rig.go_live();
+    rig.fault("log_$db.a", REJECTED);
+    rig.write(&["a"]);
+    rig.quarantined("a", 1);
+    rig.source_sql("ALTER TABLE a ADD w INT");
+
+    for kills in [false, true, false] {
+        let turns = rig.engine_log().matches("catches up with a schema change").count();
+        rig.until("a turn", || rig.engine_log().matches("catches up with a schema change").count() > turns);
+        rig.write(&["a", "b"]);
+        if kills {
+            rig.launch();
+        }
+        rig.expect("wait --timeout 100s --target up_$db.a", 0, "Complete");
+        rig.assert_tables_equal(&["a"]);
+    }
+
+    rig.source_sql("TRUNCATE a; ALTER TABLE a DROP w");
+    rig.write(&["a"]);
+    rig.clear_faults();
+    rig.retry();
+    rig.assert_exact_after_wait(&["a", "b"]);
+    assert_eq!(rig.history_of("a", &["id"]).len(), 2 + 5 * 4 + 1);
+}

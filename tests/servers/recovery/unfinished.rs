@@ -80,6 +80,7 @@ fn history_continues_if_its_new_table_is_missing_at_a_start() {
     rig.expect("resync --rebuild $db.a", 0, "");
     rig.until("the rebuild", || rig.table_status("a").to_string().contains("still gets changes"));
     rig.kill();
+    rig.expect("resume", 0, "");
     drop_new_table(&rig, &rig.log);
     rig.write(&["a"]);
     rig.go_live();

@@ -1,7 +1,7 @@
 //! Targets that users have created keep their definitions through ALTER, TRUNCATE and rebuilds.
 
 use millstream_test_runner::is_long;
-use millstream_tests::doris::{Profile, SimOptions};
+use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::rig::{Rig, assert_says, rigs};
 use millstream_tests::server;
 
@@ -191,4 +191,65 @@ fn a_target_that_cannot_be_copied_stops_no_other_and_the_advice_works() {
     }
     rig.sql("ALTER TABLE up_df_stuck.t RENAME aside").unwrap();
     rig.ends_equal(&["t", "other"]);
+}
+
+#[test]
+fn a_table_from_an_older_doris_is_rebuilt_without_the_properties_that_were_retired() {
+    let Some(rig) = rig_like(Profile::V4_0, server::database(), &sources(&["t"])) else { return };
+    let properties =
+        ", 'inverted_index_storage_format' = 'V1', 'disable_auto_compaction' = 'true', 'compression' = 'zstd'";
+    create(&rig, ("t", COLUMNS, "", properties));
+    rig.run_well();
+
+    for (part, message) in [
+        ("\"V1\"", "Inverted index V1 is deprecated and no longer allowed"),
+        ("disable_auto_compaction", "Unknown properties: {disable_auto_compaction=true}"),
+    ] {
+        rig.sim().set(Knob::always(Fault::StatementFails { message: message.to_owned() }).table(part));
+    }
+    rig.source_sql_with_scan("TRUNCATE t; INSERT INTO t VALUES (2, 'a', 'x', 2); ALTER TABLE t MODIFY id BIGINT");
+    assert_says(&rig.ends_equal(&["t"]).stderr, &["the property disable_auto_compaction, which Doris rejects"]);
+    assert_says(&shown(&rig, "t"), &["`id` bigint", "\"V3\"", "ZSTD"]);
+}
+
+#[test]
+fn an_upgraded_doris_takes_the_names_that_a_new_one_takes() {
+    let tables = "CREATE TABLE `Sales Order` (id INT PRIMARY KEY); INSERT INTO `Sales Order` VALUES (1)";
+    let Some(rig) = rig_like(Profile::V4_0, server::database(), tables) else { return };
+    rig.sim().sql("SET GLOBAL enable_unicode_name_support = false").unwrap();
+    rig.run_well();
+
+    rig.source_sql(
+        "ALTER TABLE `Sales Order` ADD `a(b)` INT; TRUNCATE `Sales Order`; INSERT INTO `Sales Order` VALUES (2, 3)",
+    );
+    rig.run_well();
+    assert_eq!(rig.query("SELECT id, `a(b)` FROM up_$db.`Sales Order`"), ["2 3"]);
+    assert_says(&rig.succeeds(&["check", "--ddl"]).stdout, &["SET enable_unicode_name_support = true"]);
+}
+
+#[test]
+fn doris_is_upgraded_from_2_1_to_4_1_under_a_running_pipeline() {
+    let tables = ["emptied", "rebuilt", "sorted"];
+    let Some(mut rig) = rig_like(Profile::V2_1, server::database(), &sources(&tables)) else { return };
+    rig.appends = false;
+    create(&rig, ("sorted", COLUMNS, "CLUSTER BY (n)", ""));
+    rig.go_live();
+
+    rig.sim().upgrade(Profile::V4_1);
+    assert_says(&shown(&rig, "sorted"), &["\"V1\"", "ORDER BY (`n`)"]);
+    let copy = shown(&rig, "rebuilt").replacen("`rebuilt`", &format!("{}.copied", rig.up), 1);
+    assert_says(&rig.sim().sql(&copy).unwrap_err(), &["no longer allowed"]);
+
+    rig.source_sql_with_scan(
+        "TRUNCATE emptied; INSERT INTO emptied VALUES (2, 'a', 'x', 2); \
+         ALTER TABLE rebuilt DROP PRIMARY KEY, ADD PRIMARY KEY (s); ALTER TABLE sorted MODIFY id BIGINT; \
+         CREATE TABLE `Sales Order` (id INT PRIMARY KEY, d DOUBLE); INSERT INTO `Sales Order` VALUES (1, 0.1)",
+    );
+    rig.until("the new table", || rig.sim().tables(&rig.up).contains(&"Sales_Order".to_owned()));
+    rig.catch_up(&[]);
+    assert_eq!(tables.map(|table| rig.differences(table).len()), [0; 3]);
+    assert_eq!(rig.query("SELECT id FROM up_$db.Sales_Order"), ["1"], "a pipeline keeps its rules for names");
+    assert_says(&shown(&rig, "sorted"), &["`id` bigint", "\"V3\"", "ORDER BY (`n`)"]);
+    rig.expect("verify", 0, "");
+    assert!(!rig.engine_log().contains("using TRUNCATE"), "{}", rig.engine_log());
 }

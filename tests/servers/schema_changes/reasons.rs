@@ -36,6 +36,7 @@ fn a_rebuild_that_has_ended_or_never_began_is_not_reported_as_running() {
 fn status_shows_the_servers_error_when_where_names_a_renamed_column() {
     for mut rig in rigs("rs_where", &plain(&["t", "other"])) {
         rig.top = "[[table]]\nmatch = \"rs_where.t\"\nsnapshot_where = \"v > 0\"".to_owned();
+        rig.appends = false;
         rig.run_well();
         let mut engine = rig.start();
         rig.source_sql("ALTER TABLE t RENAME COLUMN v TO x; ALTER TABLE t ADD e INT DEFAULT (id + 1)");

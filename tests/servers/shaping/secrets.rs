@@ -84,6 +84,26 @@ fn a_masked_value_appears_in_no_target_file_or_output() {
     }
 }
 
+#[test(quick)]
+fn a_table_that_returns_without_its_masked_column_withholds_its_new_ones() {
+    let create =
+        |column| format!("CREATE TABLE t (id INT PRIMARY KEY, {column} TEXT); INSERT INTO t VALUES (1, 'S3CRET')");
+    let settings = "[[table]]\nmatch = \"DB.*\"\ncolumns.phone = \"mask(phone, 1, 0)\"";
+    let tables = format!("{}; CREATE TABLE other (id INT PRIMARY KEY)", create("phone"));
+    for rig in shaped(server::database(), &tables, settings).take(1) {
+        rig.sim().start_journal();
+        rig.go_live();
+        rig.source_sql("DROP TABLE t");
+        rig.logs("table dropped");
+
+        rig.source_sql(&create("tel"));
+        rig.catch_up(&[]);
+        assert_eq!(rig.columns("t"), "id");
+        assert_says(&rig.status_text(), &["withheld in its place: tel"]);
+        assert_never_clear(&rig);
+    }
+}
+
 #[test]
 fn a_masked_column_is_never_exposed_under_another_name() {
     let create =

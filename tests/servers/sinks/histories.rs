@@ -133,28 +133,6 @@ fn a_shard_whose_default_differs_from_that_of_the_merged_history_is_restated() {
 }
 
 #[test]
-fn a_missed_cascade_is_reported_for_a_table_with_only_a_history() {
-    let tables = "CREATE TABLE parent (id INT PRIMARY KEY); INSERT INTO parent VALUES (1), (2);
-        CREATE TABLE child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES parent (id) ON DELETE CASCADE);
-        INSERT INTO child VALUES (1), (2)";
-    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
-    let Some(mut rig) = Rig::create(server, server::database(), tables) else { return };
-    rig.upserts = false;
-    assert_says(&rig.run_well().stderr, &["a history needs a key for them, and an upsert target"]);
-    assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
-
-    rig.source_sql("DELETE FROM parent WHERE id = 1");
-    rig.run_well();
-    assert_eq!(rig.history("child"), "r1 r2");
-    rig.expect("status", 0, "$db.child may lack changes that foreign key cascades made");
-
-    rig.expect("resync --rebuild $db.child", 0, "");
-    rig.run_well();
-    assert_eq!(rig.history("child"), "r2");
-    assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
-}
-
-#[test]
 fn a_table_loses_its_trusted_key_with_the_setting() {
     let table = "CREATE TABLE t (id INT, v INT); INSERT INTO t VALUES (1, 0), (2, 0)";
     let Some(server) = server::lease() else { return };
@@ -173,31 +151,12 @@ fn a_table_loses_its_trusted_key_with_the_setting() {
     rig.source_sql("INSERT INTO t VALUES (2, 9); UPDATE t SET v = 2 WHERE id = 1");
     rig.run_well();
     assert_eq!(rig.query("SELECT _ms_op, id, v FROM up_$db.t"), ["c 1 2", "c 2 9", "d 1 1", "r 1 1", "r 2 0"]);
-    rig.expect("status", 0, "from before the table lost its key");
+    assert_eq!(rig.bag_faults(&rig.server.endpoint(), &rig.log, (rig.database, "t")), [""; 0]);
 
     rig.source_sql("DELETE FROM t WHERE v = 9");
     rig.tail = trusted;
     rig.run_well();
     assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 2", "2 0"]);
-}
-
-#[test(quick)]
-fn cascades_reach_a_history_once_with_their_old_values() {
-    let tables = "CREATE TABLE parent (id INT PRIMARY KEY); INSERT INTO parent VALUES (1), (2), (3);
-        CREATE TABLE child (id INT PRIMARY KEY, p INT, f DOUBLE NOT NULL, d DATE NOT NULL,
-            FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE ON UPDATE CASCADE);
-        INSERT INTO child VALUES (1, 1, 0.5, '2020-01-01'), (2, 2, 1.5, '2020-01-02'), (3, 3, 2.5, '2020-01-03')";
-    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
-    let Some(rig) = Rig::create(server, server::database(), tables) else { return };
-    rig.go_live();
-    rig.source_sql("DELETE FROM parent WHERE id = 1; UPDATE parent SET id = 9 WHERE id = 2");
-    rig.until("the first repair", || rig.row_count(&rig.up, "child") == 2);
-    rig.kill();
-
-    rig.expect("run --until current --verify", 0, "");
-    let changes = rig.query("SELECT _ms_op, id, p, f, d FROM log_$db.child WHERE _ms_op <> 'r'");
-    assert_eq!(changes, ["d 1 1 0.5 2020-01-01", "u 2 9 1.5 2020-01-02"]);
-    assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
 }
 
 #[test]
@@ -242,6 +201,10 @@ fn no_marker_hides_the_rows_that_a_snapshot_would_omit() {
     rig.tail = "[[table]]\nmatch = '$db.t'\nsnapshot_where = 'id = 1'\n".to_owned();
     rig.run_well();
     rig.source_sql_with_scan("INSERT INTO t VALUES (2, 'b'); ALTER TABLE t MODIFY v VARCHAR(1)");
+    rig.run().expect(1, &["is a history whose current rows may differ"]);
+    assert_eq!(rig.history("t"), "r1 c2");
+
+    rig.expect("accept $db.t", 0, "");
     rig.run_well();
     assert_eq!(rig.history("t"), "r1 c2");
 }

@@ -1,6 +1,7 @@
 //! `keyless = "mirror"`: a plain SELECT has each row of a table without a key as often as the source.
 
 mod cascades;
+mod late;
 mod lookups;
 
 use std::collections::BTreeMap;

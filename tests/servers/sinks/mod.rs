@@ -1,7 +1,9 @@
 //! Delivery into Doris (`docs/sink-doris.md`) and into JSON Lines (`docs/reference/jsonl.md`).
 
-pub(crate) mod conformance;
-pub(crate) mod degraded;
+pub(crate) mod analysts;
+mod conformance;
+pub(crate) mod corrected_histories;
+mod degraded;
 mod doris_errors;
 mod histories;
 mod jsonl;

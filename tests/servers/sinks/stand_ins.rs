@@ -22,8 +22,8 @@ fn named(rig: &Rig) -> Vec<String> {
     let mut found = BTreeMap::new();
     for finding in rig.status()["findings"].as_array().unwrap() {
         let text = finding["text"].as_str().unwrap();
-        let Some((_, rest)) = text.split_once(&format!("history of {}.", rig.database)) else { continue };
-        let table = rest.split(' ').next().unwrap().to_owned();
+        let Some((start, _)) = text.split_once(") is a history whose current rows may differ") else { continue };
+        let table = start.rsplit('.').next().unwrap().to_owned();
 
         let fix = format!("--rebuild {}.{table}`", rig.database);
         assert!(finding["fix"].as_str().unwrap().contains(&fix), "{finding}");
@@ -51,13 +51,13 @@ fn histories_are_corrected_or_named() {
          TRUNCATE emptied; ALTER TABLE emptied ADD v INT DEFAULT 1; ALTER TABLE unused ADD v INT DEFAULT 1;
          ALTER TABLE truncated ADD v INT DEFAULT 1; TRUNCATE truncated; DELETE FROM parent WHERE id = 1",
     );
-    rig.run_well();
+    rig.run().expect(1, &["the run ended with a gap"]);
     assert_eq!(rig.query("SELECT id, v FROM up_$db.defaulted"), ["1 1", "1 1", "2 1"]);
     assert_eq!(rig.query("SELECT id, v FROM up_$db.required"), ["1 0", "1 0", "2 0"]);
     assert_eq!(rig.query("SELECT _ms_op, id FROM up_$db.converted WHERE id IS NOT NULL"), ["r 1", "r 1", "r 2"]);
 
     // The status of a stopped pipeline comes from its state.
-    assert_eq!(named(&rig), ["child: warning"]);
+    assert_eq!(named(&rig), ["child: problem"]);
     rig.expect("resync --rebuild $db.child", 0, "");
     rig.run_well();
     assert_eq!(named(&rig), Vec::<String>::new());

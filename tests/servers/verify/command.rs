@@ -171,7 +171,7 @@ fn sweep_repeats_only_unfinished_cells_after_a_kill() {
     assert_says(&rig.says("verify killed.nothing", 2), &["not captured", "killed.t"]);
     let mut first = rig.spawn_client("verify up_killed.t --rows-per-second 100");
     first.logs(" left ");
-    assert_says(&rig.says("verify --repair", 2), &["another verification"]);
+    assert_says(&rig.says("verify --repair", 2), &["another `verify`"]);
     wait::until("settled cell", || settled(&rig) > 0);
     rig.kill();
     assert_says(&rig.ends(first, 1).stdout, &["not finished: the pipeline has stopped", "each verified at or after"]);

@@ -163,6 +163,14 @@ impl Rig {
         let mut bag: BTreeMap<TextRow, i64> = BTreeMap::new();
         let mut snapshot = true;
         for row in &log {
+            if row[op].as_deref() == Some("t") {
+                // The marker corrects a change of values without row events.
+                faults.retain(|fault: &String| !fault.starts_with("it was not there"));
+                bag.clear();
+                snapshot = true;
+                continue;
+            }
+
             let texts = order.iter().zip(&source.columns);
             let values: TextRow = texts.map(|(i, column)| row[*i].clone().map(|text| column.normal(text))).collect();
             let what = format!("{:?} {values:?} {:?}", row[op], row[pos]);

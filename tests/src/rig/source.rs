@@ -97,6 +97,14 @@ impl Rig {
         self.server.sql(&self.expand(&format!("USE $db; {statements}")))
     }
 
+    /// The rows of a query in the source database, sorted, with spaces between the values.
+    #[track_caller]
+    pub fn sorted_source(&self, query: &str) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.source_sql(query).iter().map(|row| row.join(" ")));
+        lines.sort();
+        lines
+    }
+
     /// Like [`source_sql`](Self::source_sql), but outside strict mode. A change of a type that Doris cannot make in place then has
     /// the table read again, instead of copied inside Doris.
     #[track_caller]

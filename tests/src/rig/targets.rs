@@ -140,6 +140,23 @@ impl Rig {
         rows.map(|row| row.into_iter().flatten().collect()).collect::<Vec<String>>().join(" ")
     }
 
+    /// These columns of the rows that the manual's query takes from a history, sorted. The first column is the key.
+    pub fn current_rows(&self, table: &str, columns: &[&str]) -> Vec<String> {
+        let mut newest = std::collections::BTreeMap::new();
+        for row in self.history_of(table, &[&["_ms_op"], columns].concat()) {
+            let row = Vec::from_iter(row.iter().map(|value| value.as_deref().unwrap_or("NULL")));
+            match row[0] {
+                "t" => newest.clear(),
+                "d" => drop(newest.remove(row[1])),
+                _ => drop(newest.insert(row[1].to_owned(), row[1..].join(" "))),
+            }
+        }
+
+        let mut lines = Vec::from_iter(newest.into_values());
+        lines.sort();
+        lines
+    }
+
     /// The old tables that rebuilds of a target have kept.
     pub fn old_tables(&self, database: &str, table: &str) -> Vec<String> {
         self.sim().tables(database).into_iter().filter(|name| name.starts_with(&format!("{table}_until_"))).collect()

@@ -6,7 +6,7 @@ use std::path::Path;
 use millstream_tests::paths::repo_root;
 
 /// Lower this when you remove some. Never raise it.
-const MOST: usize = 291;
+const MOST: usize = 290;
 
 /// Counts the hidden conditions of a file, outside its comments and unit tests.
 fn count(code: &str) -> usize {

@@ -5,8 +5,10 @@ use std::fs;
 
 use millstream_tests::paths::repo_root;
 
-/// The files in `docs` that are not part of the guide: Limitations and a translation.
-const BESIDE_THE_GUIDE: [&str; 2] = ["limitations.md", "getting-started.zh-CN.md"];
+const TRANSLATION: &str = "getting-started.zh-CN.md";
+
+/// The files in `docs` that are not part of the guide.
+const BESIDE_THE_GUIDE: [&str; 2] = ["limitations.md", TRANSLATION];
 
 /// The words of one or more pages. Markup such as `|` or `-` is no word.
 #[derive(Debug, Default, PartialEq)]
@@ -46,6 +48,12 @@ fn page_names(directory: &str) -> Vec<String> {
     names.filter(|name| name.ends_with(".md")).collect()
 }
 
+/// The English pages of one directory.
+fn read_pages(directory: &str) -> String {
+    let names = page_names(directory).into_iter().filter(|name| name != TRANSLATION);
+    names.map(|name| read(&format!("{directory}/{name}"))).collect()
+}
+
 #[track_caller]
 fn assert_within(what: &str, text: &str, budget: usize) {
     let count = words(text).all;
@@ -74,11 +82,14 @@ fn the_guide_is_short_and_shows_examples() {
 #[test]
 fn the_other_pages_keep_their_budgets() {
     assert_within("the README", &read("README.md"), 900);
-    assert_within("Limitations", &read("docs/limitations.md"), 3_500);
+    assert_within("Limitations", &read("docs/limitations.md"), 2_000);
+    assert_within("the reference", &read_pages("docs/reference"), 26_000);
+}
 
-    let reference: String =
-        page_names("docs/reference").iter().map(|name| read(&format!("docs/reference/{name}"))).collect();
-    assert_within("the reference", &reference, 26_000);
+#[test]
+fn the_whole_manual_keeps_its_budget() {
+    let parts = [read("README.md"), read_pages("docs"), read_pages("docs/reference"), read_pages("docs/internals")];
+    assert_within("the manual", &parts.concat(), 64_000);
 }
 
 #[test]

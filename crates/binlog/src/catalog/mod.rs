@@ -6,6 +6,8 @@
 //! | `MINIMAL` (MySQL's default) | also column names, ENUM and SET labels, and the primary key |
 //! | `NO_LOG` (MariaDB's default), MySQL 5.7 and older | also signedness and character sets |
 //!
+//! It never says which columns are generated.
+//!
 //! # What a catalog cannot know
 //!
 //! **The catalog describes the table as it is now, not as it was when the event was written.** A different number of
@@ -24,6 +26,8 @@ mod column;
 
 pub use column::{ColumnRow, column};
 
+use std::collections::BTreeMap;
+
 use crate::error::Error;
 use crate::table::{Charset, Column, ColumnType, TableSchema};
 
@@ -39,7 +43,7 @@ pub fn query(database: &str, table: &str) -> String {
     let indexes = from("STATISTICS s");
     let tables = from("TABLES");
 
-    // The last two numbers describe the hidden columns of MariaDB, which alone runs the comments.
+    // The two sums describe the hidden columns of MariaDB, which alone runs the comments.
     format!(
         "SELECT COLUMN_NAME, IS_NULLABLE, DATA_TYPE, COLUMN_TYPE, CHARACTER_OCTET_LENGTH, NUMERIC_PRECISION, \
          NUMERIC_SCALE, DATETIME_PRECISION, CHARACTER_SET_NAME, \
@@ -47,7 +51,8 @@ pub fn query(database: &str, table: &str) -> String {
          0 /*M!100304 + (SELECT COUNT(*) {tables} AND TABLE_TYPE = 'SYSTEM VERSIONED') \
          - (SELECT COUNT(*) {columns} AND GENERATION_EXPRESSION = 'ROW START') */, \
          0 /*M!100403 + (SELECT COUNT(DISTINCT INDEX_NAME) {indexes} AND INDEX_TYPE = 'HASH' AND NON_UNIQUE = 0) \
-         * (SELECT COUNT(*) {tables} AND ENGINE <> 'MEMORY') */ \
+         * (SELECT COUNT(*) {tables} AND ENGINE <> 'MEMORY') */, \
+         EXTRA \
          {columns} ORDER BY ORDINAL_POSITION"
     )
 }
@@ -60,6 +65,15 @@ pub fn query(database: &str, table: &str) -> String {
 /// # Errors
 /// Fails if there are no rows, if they are not from that query, or if a type is not supported.
 pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>>]) -> Result<TableSchema, Error> {
+    Ok(read(database, table, rows)?.0)
+}
+
+/// Like [`schema`], and also tells by name whether a column is generated.
+pub(crate) fn read<V: AsRef<[u8]>>(
+    database: &str,
+    table: &str,
+    rows: &[Vec<Option<V>>],
+) -> Result<(TableSchema, BTreeMap<String, bool>), Error> {
     let failed = |why: &str| Error::other(format!("cannot read the catalog of {database}.{table}: {why}"));
     if rows.is_empty() {
         return Err(failed("the table no longer exists, or the account lacks the SELECT privilege on it"));
@@ -67,6 +81,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
 
     let mut columns = Vec::new();
     let mut key = Vec::new();
+    let mut generated = BTreeMap::new();
     let mut hidden = (false, 0);
     for row in rows {
         let texts = row.iter().map(|value| value.as_ref().map(|value| text(value.as_ref())));
@@ -85,6 +100,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
             key_part,
             versioned,
             hash_count,
+            ref extra @ ..,
         ] = *texts
         else {
             return Err(failed("the rows are not the result of `catalog::query`"));
@@ -107,12 +123,18 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
         if let Some(part) = number(key_part) {
             key.push((part, columns.len()));
         }
+        // A stored description can lack this value.
+        if let [Some(extra)] = extra {
+            let is_generated = extra.split([' ', ',']).any(|word| matches!(word, "VIRTUAL" | "STORED" | "PERSISTENT"));
+            generated.insert(name.to_owned(), is_generated);
+        }
         columns.push(column::column_with(&row, Some("?")).map_err(|why| failed(&why))?);
         hidden = (versioned == Some("1"), hash_count.and_then(|count| count.parse::<u8>().ok()).unwrap_or(0));
     }
 
     let (is_versioned, hash_count) = hidden;
-    let mut push = |name, ty, nullable| {
+    let mut push = |name: String, ty, nullable| {
+        generated.insert(name.clone(), true);
         columns.push(Column { name, ty, nullable, charset: Charset::Binary, collation: column::BINARY })
     };
     if is_versioned {
@@ -126,7 +148,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
 
     key.sort_unstable();
     let key = key.into_iter().map(|(_, ordinal)| ordinal).collect();
-    Ok(TableSchema { database: database.to_owned(), table: table.to_owned(), columns, key })
+    Ok((TableSchema { database: database.to_owned(), table: table.to_owned(), columns, key }, generated))
 }
 
 /// Some servers send binary labels unchanged. Their invalid bytes become `?`, as on the other servers.

@@ -48,6 +48,16 @@ pub struct RowsEvent<'a> {
 impl<'a> RowsEvent<'a> {
     /// Flag: this is the last row event of its statement. The preceding table maps expire after it.
     pub const STATEMENT_END: u16 = 1;
+    /// Flag: the session had `foreign_key_checks = 0`, so no cascade ran.
+    const NO_FOREIGN_KEY_CHECKS: u16 = 0x2;
+    /// Flag of MySQL 9.6 and later: the cascaded changes are in the binlog.
+    const CASCADES_ARE_LOGGED: u16 = 0x10;
+
+    /// Whether a foreign key could have changed rows of another table, without events for them.
+    #[must_use]
+    pub fn may_cascade(&self) -> bool {
+        self.kind != RowsKind::Write && self.flags & (Self::NO_FOREIGN_KEY_CHECKS | Self::CASCADES_ARE_LOGGED) == 0
+    }
 
     #[inline(always)]
     pub(crate) fn parse(ty: EventType, table_id_len: u8, mut r: Reader<'a>, place: Place) -> Result<Self, ParseError> {

@@ -14,5 +14,6 @@ pub use crate::row::layout::RowLayout;
 pub use crate::row::picker::ColumnPicker;
 pub use crate::row::shared_row::SharedRow;
 pub use crate::sql::changes::table_changes;
+pub use crate::sql::quote::{is_hidden, write_quoted};
 pub use crate::value::digits::{push_signed, push_unsigned};
 pub use crate::value::text::{is_plain_json, plain_json_len, push_short};

@@ -45,7 +45,9 @@ impl<'a> TableRows<'a> {
     pub fn changes(self) -> Result<Changes<'a>, Error> {
         let table = self.table;
         let described = table.described()?;
-        Ok(Changes { table, described, rows: self.into_event()?.rows(&described.schema), completed: Vec::new() })
+        let event = self.into_event()?;
+        let may_cascade = event.may_cascade();
+        Ok(Changes { table, described, rows: event.rows(&described.schema), may_cascade, completed: Vec::new() })
     }
 
     /// Returns the uncompressed event, for the lower-level API.
@@ -66,11 +68,18 @@ pub struct Changes<'a> {
     table: &'a Table,
     described: &'a Described,
     rows: Rows<'a, 'a>,
+    may_cascade: bool,
     /// The last after image that had partial JSON updates.
     completed: Vec<u8>,
 }
 
 impl Changes<'_> {
+    /// Like [`RowsEvent::may_cascade`].
+    #[must_use]
+    pub const fn may_cascade(&self) -> bool {
+        self.may_cascade
+    }
+
     /// Returns the next change. Partial JSON updates become whole documents if the before image has the originals.
     ///
     /// # Errors

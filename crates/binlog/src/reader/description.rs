@@ -1,5 +1,7 @@
 //! What the caller has supplied about one table, and its stored form.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
@@ -25,6 +27,8 @@ pub(super) struct Description {
     /// The [logged definition](crate::event::TableMap::layout) that it belongs to.
     pub(super) layout: Box<[u8]>,
     pub(super) schema: TableSchema,
+    /// By name, whether a column is generated.
+    pub(super) generated: BTreeMap<String, bool>,
     /// The stored form, if the schema was built from catalog rows:
     ///
     /// ```text
@@ -43,14 +47,14 @@ impl Description {
         table: &str,
         rows: &[Vec<Option<V>>],
     ) -> Result<Self, Error> {
-        let schema = catalog::schema(database, table, rows)?;
+        let (schema, generated) = catalog::read(database, table, rows)?;
 
         let mut parts = vec![BASE64.encode(layout), BASE64.encode(database), BASE64.encode(table)];
         for row in rows {
             let values = row.iter().map(|value| value.as_ref().map_or_else(|| NULL.into(), |it| BASE64.encode(it)));
             parts.push(Vec::from_iter(values).join(","));
         }
-        Ok(Self { layout: layout.into(), schema, line: Some(parts.join(" ")) })
+        Ok(Self { layout: layout.into(), schema, generated, line: Some(parts.join(" ")) })
     }
 
     /// The stored form of a description that holds after this statement, if it can be stored.

@@ -17,9 +17,10 @@ pub struct Image<'a> {
 
 impl<'a> Image<'a> {
     /// The fields in column order, without MariaDB's hidden hash columns.
+    #[inline]
     pub fn fields(&self) -> impl Iterator<Item = Field<'a>> + use<'a> {
         let table = self.table;
-        self.row.values().map_while(move |(ordinal, value)| {
+        self.row.values().filter_map(move |(ordinal, value)| {
             let column = table.schema.columns.get(ordinal).filter(|_| ordinal < table.visible)?;
             Some(Field { table, ordinal, column, value })
         })
@@ -67,11 +68,35 @@ impl<'a> Field<'a> {
         self.table.has_names.then_some(&self.column.name)
     }
 
+    /// The column. Facts that are [missing](super::Table::missing) have placeholders.
+    #[must_use]
+    pub const fn column(&self) -> &'a Column {
+        self.column
+    }
+
+    /// Like [`Table::is_generated`](super::Table::is_generated).
+    #[inline]
+    #[must_use]
+    pub fn is_generated(&self) -> Option<bool> {
+        *self.table.generated.get(self.ordinal)?
+    }
+
+    /// SQL that stores the value in its column again. See [`Column::write_literal`].
+    ///
+    /// # Errors
+    /// Fails if the value depends on a [missing fact](Error::missing), or has no literal.
+    pub fn literal(&self) -> Result<String, Error> {
+        let mut literal = Vec::new();
+        self.column.write_literal(self.value()?, &mut literal)?;
+        String::from_utf8(literal).map_err(|e| self.invalid(&e))
+    }
+
     /// The value as it is stored, without a copy: ENUM and SET are numbers, text is in the column's character set, and
     /// BINARY lacks its trailing zero bytes. [`text`](Self::text) converts all of these.
     ///
     /// # Errors
     /// Fails if the value depends on a [missing fact](Error::missing).
+    #[inline]
     pub fn value(&self) -> Result<ColumnValue<'a>, Error> {
         match (self.value, self.missing()) {
             (ColumnValue::JsonDiffs(_), _) => Err(self.lacks(Missing::Document)),
@@ -104,6 +129,7 @@ impl<'a> Field<'a> {
         }
     }
 
+    #[inline]
     fn missing(&self) -> Option<Missing> {
         *self.table.missing.get(self.ordinal)?
     }
@@ -113,6 +139,7 @@ impl<'a> Field<'a> {
         format!("table {database}.{table}, column {}", self.column.name)
     }
 
+    #[cold]
     fn lacks(&self, fact: Missing) -> Error {
         Error::lacking(self.place(), fact)
     }

@@ -16,6 +16,9 @@ pub enum Item<'a> {
     Begin {
         /// `None` if the server assigns no GTIDs.
         gtid: Option<AnyGtid>,
+        /// When it was committed on this server, in Unix microseconds. MariaDB and MySQL before 8.0 log only the second
+        /// in which a statement began, such as COMMIT. With autocommit, that can be long before the commit.
+        commit_micros: u64,
     },
     /// Rows of this table may follow. If it [needs the catalog](Table::needs_catalog), supply it now.
     Table(&'a mut Table),
@@ -36,6 +39,8 @@ pub enum Item<'a> {
         outcome: Outcome,
         /// `None` if the server assigns no GTIDs.
         gtid: Option<AnyGtid>,
+        /// As in [`Begin`](Self::Begin).
+        commit_micros: u64,
         /// How far the binlog has been read. It is not always safe to resume from there.
         position: &'a Position,
         /// Store this after you have processed the transaction.

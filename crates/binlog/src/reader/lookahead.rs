@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use millstream_wire::DumpStart;
 
+use super::bounded::{BoundedDump, DumpEnd};
 use super::control::Control;
 use super::ddl::Ddl;
-use super::progress::Progress;
 use super::table::Table;
 use crate::decoder::{DecoderOptions, EventDecoder};
 use crate::error::Error;
@@ -15,8 +15,6 @@ use crate::position::Position;
 
 /// Beyond this many statements, the oldest ones count as changing every table.
 const MAX_STATEMENTS: usize = 100_000;
-/// The limit on dumps for one lookup. A dump ends early if it is killed, or if the last commit is not yet durable.
-const MAX_DUMPS: u8 = 10;
 
 /// Checks that the catalog still describes a table's rows, by reading the statements that follow them in the binlog.
 ///
@@ -36,13 +34,7 @@ pub struct Lookahead {
     inflater: Inflater,
     /// From where the binlog has been read. `None` before the first dump.
     from: Option<Position>,
-    /// How far it has been read.
-    progress: Option<Progress>,
-    /// How far it must be read for the current lookup.
-    end: Option<Position>,
-    dumps_left: u8,
-    /// Where the previous dump of the current lookup ended.
-    previous_end: Option<Position>,
+    dump: Option<BoundedDump>,
     /// The statements that may change columns, with their end positions, in binlog order.
     statements: VecDeque<(Position, Ddl)>,
     /// Before this position, any table may have changed.
@@ -56,10 +48,7 @@ impl Default for Lookahead {
             decoder: EventDecoder::new(options),
             inflater: Inflater::new(options.max_event),
             from: None,
-            progress: None,
-            end: None,
-            dumps_left: 0,
-            previous_end: None,
+            dump: None,
             statements: VecDeque::new(),
             gap: None,
         }
@@ -69,47 +58,28 @@ impl Default for Lookahead {
 impl Lookahead {
     /// Begins a lookup. `end` is the end of the binlog after the catalog was read.
     pub fn begin(&mut self, table: &Table, end: impl Into<Position>) {
-        if !self.covers(table) {
-            self.statements.clear();
-            self.progress = Some(Progress::new(table.place.dump_start().into()));
+        let is_covered = self.covers(table);
+        match &mut self.dump {
+            Some(dump) if is_covered => dump.extend(end.into()),
+            _ => {
+                self.statements.clear();
+                self.dump = Some(BoundedDump::new(table.place.dump_start().into(), DumpEnd::Position(end.into())));
+            }
         }
         self.statements.retain(|(end, _)| table.place.position < *end);
         self.from = Some(table.place.position.clone());
-        self.end = Some(end.into());
-        self.dumps_left = MAX_DUMPS;
-        self.previous_end = None;
     }
 
     /// Prepares for a new dump, and returns where it must start. `None` if the end has been reached, or cannot be.
     pub fn next_dump(&mut self) -> Option<DumpStart> {
-        let reached = self.progress.as_ref()?.place();
-        let start = reached.dump_start();
-        if self.dumps_left < MAX_DUMPS {
-            // A computed position can be too low, so it counts as the end if two dumps stop there.
-            let previous = self.previous_end.replace(reached.position.clone());
-            if start != reached.position && previous == self.previous_end {
-                self.end = previous;
-            }
-        }
-        if self.has_reached_end() {
-            return None;
-        }
-
-        self.dumps_left = self.dumps_left.checked_sub(1)?;
-        self.statements.retain(|(end, _)| *end <= start);
         self.decoder = EventDecoder::new(DecoderOptions::default());
-        self.progress = Some(Progress::new(start.clone().into()));
-        Some(start.into())
-    }
-
-    fn has_reached_end(&self) -> bool {
-        self.end.as_ref().zip(self.progress.as_ref()).is_some_and(|(end, progress)| end <= progress.position())
+        self.dump.as_mut().filter(|dump| !dump.is_complete())?.next_dump().ok()?
     }
 
     /// Whether the part of the binlog that has been read includes the table's place.
     fn covers(&self, table: &Table) -> bool {
-        let Some((from, progress)) = self.from.as_ref().zip(self.progress.as_ref()) else { return false };
-        *from <= table.place.position && table.place.dump_start() <= *progress.position()
+        let Some((from, dump)) = self.from.as_ref().zip(self.dump.as_ref()) else { return false };
+        *from <= table.place.position && table.place.dump_start() <= *dump.reached()
     }
 
     /// Reads the next event of the dump. It decodes no rows.
@@ -117,7 +87,7 @@ impl Lookahead {
     /// # Errors
     /// Fails if the event is corrupt or unsupported, or if no lookup has begun. Do not pass further events then.
     pub fn read(&mut self, raw: &[u8]) -> Result<(), Error> {
-        let Some(progress) = &mut self.progress else {
+        let Some(dump) = &mut self.dump else {
             return Err(Error::other("call `Lookahead::begin` before you read the first event".into()));
         };
         // A compressed transaction stays closed: a statement that changes an existing table is never part of one.
@@ -127,13 +97,15 @@ impl Lookahead {
             EventBody::CompressedQuery(packed) => Some(packed.open(&mut self.inflater)?),
             _ => None,
         };
-        progress.follow(&event);
+        if !dump.follow(&event) {
+            return Ok(());
+        }
 
         if matches!(event.body, EventBody::Incident { .. }) {
-            self.gap = Some(progress.position().clone()).max(self.gap.take());
+            self.gap = Some(dump.reached().clone()).max(self.gap.take());
         }
         if let Some(ddl) = query.filter(|query| Control::parse(query.sql).is_none()).as_ref().and_then(Ddl::of) {
-            self.statements.push_back((progress.position().clone(), ddl));
+            self.statements.push_back((dump.reached().clone(), ddl));
         }
         if self.statements.len() > MAX_STATEMENTS {
             self.gap = self.statements.pop_front().map(|(end, _)| end).max(self.gap.take());
@@ -146,7 +118,7 @@ impl Lookahead {
     /// # Errors
     /// Fails in that case too. You can continue: the facts stay missing until the reader has passed the statement.
     pub fn set_catalog<V: AsRef<[u8]>>(&self, table: &mut Table, rows: &[Vec<Option<V>>]) -> Result<(), Error> {
-        if !self.covers(table) || !self.has_reached_end() {
+        if !self.covers(table) || !self.dump.as_ref().is_some_and(BoundedDump::is_complete) {
             table.postpone_lookup();
             return Err(Error::other(format!("the lookahead has not read the binlog after the rows of {table}")));
         }

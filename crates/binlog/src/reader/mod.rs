@@ -43,6 +43,7 @@
 //! The reader holds one decompressed event, up to 10,000 tables with their descriptions, and a resume point for each of
 //! up to 65,536 undecided XA transactions.
 
+mod bounded;
 mod changes;
 mod control;
 mod ddl;
@@ -56,6 +57,7 @@ mod resume;
 mod state;
 mod table;
 
+pub use bounded::{BoundedDump, DumpEnd};
 pub use changes::{Change, Changes, TableRows};
 pub use control::{Outcome, Xid};
 pub use field::{Field, Image};

@@ -14,6 +14,7 @@ use crate::gtid::AnyGtid;
 #[derive(Clone, Copy, Debug, Default)]
 struct Transaction {
     gtid: Option<AnyGtid>,
+    commit_micros: u64,
     /// Whether its first statement ends it, because it has no BEGIN.
     is_standalone: bool,
     /// Whether it is a step of a two-phase ALTER that leaves the table unchanged.
@@ -28,17 +29,24 @@ pub(super) struct State {
     /// The end of a transaction that has no event of its own, and is reported next.
     pub(super) implied_end: Option<Outcome>,
     open: Option<Transaction>,
+    /// The time of the current event, in Unix microseconds.
+    micros: u64,
     pub(super) tables: Tables,
 }
 
 impl State {
     pub(super) fn new(start: ResumePoint) -> Self {
-        Self { progress: Progress::new(start), implied_end: None, open: None, tables: Tables::default() }
+        Self { progress: Progress::new(start), implied_end: None, open: None, micros: 0, tables: Tables::default() }
     }
 
     /// Prepares for an event that is not inside a compressed transaction.
     pub(super) fn arrive(&mut self, event: &Event<'_>) {
         self.progress.follow(event);
+        self.micros = match &event.body {
+            EventBody::Gtid(start) if start.immediate_commit_micros > 0 => start.immediate_commit_micros,
+            _ => u64::from(event.header.timestamp).saturating_mul(1_000_000),
+        };
+
         let interrupts = match &event.body {
             EventBody::Gtid(_) | EventBody::MariaGtid(_) => true,
             // Only the first file after a start of the server has a creation time.
@@ -65,7 +73,7 @@ impl State {
                     gtid: Some(AnyGtid::Maria(start.gtid)),
                     is_standalone: start.is_standalone(),
                     has_no_effect: matches!(start.alter, Some(TwoPhaseAlter::Start | TwoPhaseAlter::Rollback { .. })),
-                    has_changes: false,
+                    ..Transaction::default()
                 }))
             }
             EventBody::TableMap(map) => self.tables.define(&map, self.progress.place()).map(Item::Table),
@@ -105,12 +113,13 @@ impl State {
     }
 
     fn begin<'a>(&mut self, transaction: Transaction) -> Item<'a> {
-        self.open = Some(transaction);
-        Item::Begin { gtid: transaction.gtid }
+        self.open = Some(Transaction { commit_micros: self.micros, ..transaction });
+        Item::Begin { gtid: transaction.gtid, commit_micros: self.micros }
     }
 
     pub(super) fn end(&mut self, outcome: Outcome) -> Result<Item<'_>, Error> {
         let is_empty = self.open.is_some_and(|open| !open.has_changes);
+        let commit_micros = self.open.map_or(self.micros, |open| open.commit_micros);
         let gtid = self.open.take().and_then(|open| open.gtid);
         self.tables.end_transaction();
         self.progress.end(&outcome, gtid, is_empty)?;
@@ -120,6 +129,7 @@ impl State {
         Ok(Item::End {
             outcome,
             gtid,
+            commit_micros,
             position: self.progress.position(),
             resume: self.progress.resume_point(),
             descriptions: self.tables.history.report(self.progress.resume_version()),

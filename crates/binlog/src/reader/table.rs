@@ -115,12 +115,17 @@ impl Table {
     pub fn set_schema(&mut self, schema: &TableSchema) -> Result<(), Error> {
         // The schema may be that of another table, such as a shard. Statements are matched against this table's name.
         let schema = TableSchema { database: self.database().into(), table: self.name().into(), ..schema.clone() };
-        let description = Description { layout: self.map.get().layout().into(), schema, line: None };
+        let description =
+            Description { layout: self.map.get().layout().into(), schema, generated: BTreeMap::new(), line: None };
         self.describe(Arc::new(description)).inspect_err(|_| self.postpone_lookup())
     }
 
     fn describe(&mut self, description: Arc<Description>) -> Result<(), Error> {
-        self.described = self.map.get().describe(Some(&description.schema))?.into();
+        let mut described = self.map.get().describe(Some(&description.schema))?;
+        let generated = described.schema.columns.iter().map(|column| description.generated.get(&column.name).copied());
+        described.generated = generated.collect();
+
+        self.described = described.into();
         self.lookup = Lookup::Done(description);
         Ok(())
     }
@@ -148,6 +153,20 @@ impl Table {
     #[must_use]
     pub fn missing(&self, ordinal: usize) -> Option<Missing> {
         *self.described().ok()?.missing.get(ordinal)?
+    }
+
+    /// Whether the columns have their names, from the binlog or from the catalog.
+    #[must_use]
+    pub fn has_names(&self) -> bool {
+        self.described().is_ok_and(|described| described.has_names)
+    }
+
+    /// Whether the server computes a column, so that an INSERT must omit it. `None` until you call
+    /// [`set_catalog`](Self::set_catalog): the binlog never has this fact, and [`needs_catalog`](Self::needs_catalog)
+    /// does not ask for it.
+    #[must_use]
+    pub fn is_generated(&self, ordinal: usize) -> Option<bool> {
+        *self.described().ok()?.generated.get(ordinal)?
     }
 
     pub(super) fn described(&self) -> Result<&Described, Error> {

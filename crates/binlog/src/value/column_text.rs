@@ -1,10 +1,11 @@
 //! Formats a value with the facts of its column: padding, labels and fractional digits.
 
+use super::digits::{push_signed, push_unsigned};
 use super::{ColumnValue, Decimal, write_double, write_float, write_inet4, write_inet6, write_uuid};
 use crate::table::{Charset, Column, ColumnType};
 
 /// The maximum size of a compressed column value after decompression.
-const MAX_INFLATED: usize = 1 << 30;
+pub(super) const MAX_INFLATED: usize = 1 << 30;
 
 /// What [`Column::write_text`] has written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +26,7 @@ pub enum TextForm {
 }
 
 /// Appends `bytes` as lower-case hex.
-fn hex(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_hex(bytes: &[u8], out: &mut Vec<u8>) {
     const DIGITS: [u8; 16] = *b"0123456789abcdef";
     let digit = |n: u8| DIGITS.get(usize::from(n)).copied().unwrap_or(b'0');
     for b in bytes {
@@ -55,11 +56,11 @@ fn write(column: &Column, value: ColumnValue<'_>, out: &mut Vec<u8>) -> TextForm
     let failed = match value {
         ColumnValue::Null => return TextForm::Null,
         ColumnValue::Int(n) => {
-            display(n, out);
+            push_signed(out, n);
             return integer;
         }
         ColumnValue::UInt(n) => {
-            display(n, out);
+            push_unsigned(out, n);
             return integer;
         }
         ColumnValue::Float(f) => {
@@ -97,7 +98,7 @@ fn write(column: &Column, value: ColumnValue<'_>, out: &mut Vec<u8>) -> TextForm
         ColumnValue::JsonDiffs(diffs) => diffs.write_to(out).err().map(|e| (e.to_string(), diffs.bytes)),
         ColumnValue::Json(json) => json.write_to(out).err().map(|e| (e.to_string(), json.bytes)),
         ColumnValue::Bytes(bytes) => {
-            hex(bytes, out);
+            write_hex(bytes, out);
             // The binlog omits the trailing zero bytes of BINARY(n), so restore them.
             if let ColumnType::Binary { bytes: width } = column.ty {
                 let missing = usize::try_from(width).unwrap_or(0).saturating_sub(bytes.len());
@@ -106,7 +107,7 @@ fn write(column: &Column, value: ColumnValue<'_>, out: &mut Vec<u8>) -> TextForm
             return TextForm::Hex;
         }
         ColumnValue::Geometry(bytes) | ColumnValue::Vector(bytes) => {
-            hex(bytes, out);
+            write_hex(bytes, out);
             return TextForm::Hex;
         }
         ColumnValue::Compressed { value, charset } => {
@@ -114,7 +115,7 @@ fn write(column: &Column, value: ColumnValue<'_>, out: &mut Vec<u8>) -> TextForm
             match value.inflate(MAX_INFLATED, &mut opened) {
                 Err(e) => Some((e.to_string(), &[][..])),
                 Ok(()) if charset == Charset::Binary => {
-                    hex(&opened, out);
+                    write_hex(&opened, out);
                     return TextForm::Hex;
                 }
                 Ok(()) => charset.decode(&opened, out).err().map(|e| (e.to_string(), &[][..])),
@@ -185,7 +186,7 @@ fn write(column: &Column, value: ColumnValue<'_>, out: &mut Vec<u8>) -> TextForm
         None => TextForm::Text,
         Some((reason, bytes)) => {
             out.truncate(start);
-            hex(bytes, out);
+            write_hex(bytes, out);
             TextForm::Invalid(reason)
         }
     }

@@ -36,13 +36,21 @@ pub(super) mod ty {
     pub(crate) const PLAIN_DOUBLE: u8 = 0xfe;
 }
 
-/// The `enum_field_types` of opaque values that have a text format. All others print as base64.
-mod opaque {
-    pub(super) const TIMESTAMP: u8 = 7;
-    pub(super) const DATE: u8 = 10;
-    pub(super) const TIME: u8 = 11;
-    pub(super) const DATETIME: u8 = 12;
-    pub(super) const DECIMAL: u8 = 246;
+/// The `enum_field_types` of opaque values. Times and DECIMAL have a text format, and all others print as base64.
+pub(super) mod opaque {
+    pub(in crate::value) const TIMESTAMP: u8 = 7;
+    pub(in crate::value) const DATE: u8 = 10;
+    pub(in crate::value) const TIME: u8 = 11;
+    pub(in crate::value) const DATETIME: u8 = 12;
+    pub(in crate::value) const YEAR: u8 = 13;
+    pub(in crate::value) const VARBINARY: u8 = 15;
+    pub(in crate::value) const BIT: u8 = 16;
+    pub(in crate::value) const DECIMAL: u8 = 246;
+    pub(in crate::value) const TINYBLOB: u8 = 249;
+    pub(in crate::value) const MEDIUMBLOB: u8 = 250;
+    pub(in crate::value) const LONGBLOB: u8 = 251;
+    pub(in crate::value) const BLOB: u8 = 252;
+    pub(in crate::value) const BINARY: u8 = 254;
 }
 
 /// An object or array.
@@ -61,6 +69,7 @@ pub(super) struct Container<'a> {
 }
 
 /// What a value entry holds.
+#[derive(Clone, Copy)]
 pub(super) enum Value<'a> {
     /// A type byte and the bytes that begin with the value.
     Scalar(u8, &'a [u8]),

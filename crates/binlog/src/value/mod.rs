@@ -9,9 +9,11 @@ mod display;
 mod json;
 mod json_diff;
 mod json_dom;
+mod json_literal;
 mod json_order;
 mod json_path;
 mod json_pieces;
+mod literal;
 mod number;
 mod old_temporal;
 mod read;
@@ -28,6 +30,7 @@ pub use json_diff::{JsonDiff, JsonDiffError, JsonDiffs, JsonOperation};
 pub use number::{write_double, write_float};
 pub use temporal::{Date, DateTime, Time, Timestamp};
 
+pub(crate) use column_text::write_hex;
 pub(crate) use decimal::{is_valid_size as is_decimal_size, packed_len as packed_decimal};
 pub(crate) use read::{read_json, read_value};
 

@@ -237,6 +237,14 @@ impl DorisClient {
         self
     }
 
+    /// Shares idle SQL sessions with other clients. All of them must have the same settings.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_idle_sessions(mut self, idle: &Arc<sql::idle::IdleSessions>) -> Self {
+        self.port.idle = Arc::clone(idle);
+        self
+    }
+
     /// Allows sending the password in cleartext to the SQL port if the account requires it (LDAP). This happens only
     /// over TLS.
     #[must_use]
@@ -310,7 +318,7 @@ impl DorisClient {
     }
 
     pub const fn removal(&self) -> Removal<'_> {
-        Removal { client: self }
+        Removal { client: self, erases: false }
     }
 
     pub const fn sql(&self) -> Sql<'_> {

@@ -38,6 +38,30 @@ impl Definition {
         &self.properties
     }
 
+    /// Removes the storage formats, which Doris chooses for each new table, and retires in later versions.
+    pub(crate) fn omit_formats(&mut self) {
+        self.properties.retain(|(key, _)| !key.ends_with("storage_format"));
+    }
+
+    /// Removes a property that Doris' error names, unless the rows or their safety depend on it. Returns its key.
+    pub(crate) fn omit_rejected_property(&mut self, error: &str) -> Option<String> {
+        const ESSENTIAL: [&str; 7] = [
+            "function_column.",
+            "enable_unique_key_merge_on_write",
+            "light_schema_change",
+            "replication_",
+            "dynamic_partition.",
+            "storage_vault",
+            "tde_",
+        ];
+        let words = Vec::from_iter(error.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '.'));
+        let is_named = |key: &str| words.iter().any(|word| word.trim_end_matches('.') == key);
+        let is_essential = |key: &str| ESSENTIAL.iter().any(|prefix| key.starts_with(prefix));
+
+        let at = self.properties.iter().position(|(key, _)| is_named(key) && !is_essential(key))?;
+        Some(self.properties.remove(at).0)
+    }
+
     pub(crate) fn set_property(&mut self, (key, value): (String, String)) {
         let is_replication = |key: &str| key.starts_with("replication_");
         self.properties.retain(|(old, _)| *old != key && !(is_replication(old) && is_replication(&key)));

@@ -5,6 +5,7 @@
 
 mod adapt;
 mod compare;
+mod found;
 mod layout;
 mod parse;
 #[cfg(test)]
@@ -135,15 +136,6 @@ impl Definition {
         let mut names =
             self.columns.iter().map(|c| &c.name).chain(self.indexes.iter().map(|i| &i.name)).chain(partitions);
         names.any(|name| !name.is_ascii()) || self.configured_indexes.iter().any(|sql| !sql.is_ascii())
-    }
-
-    /// The statement without columns, comments and partition values, so that user text cannot be mistaken for a clause.
-    pub(crate) fn outline(mut self) -> String {
-        self.columns = Vec::new();
-        self.indexes = Vec::new();
-        self.comment = String::new();
-        self.partitioning.iter_mut().for_each(|partitioning| partitioning.partitions.clear());
-        self.create_sql("``")
     }
 }
 

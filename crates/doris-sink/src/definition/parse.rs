@@ -16,8 +16,12 @@ pub(crate) struct Described<'a> {
 const NEXT_COLUMN: &str = ",\n  `";
 const NEXT_INDEX: &str = ",\n  INDEX ";
 const ENGINE: &str = "\n) ENGINE=OLAP";
+const KEYS: [&str; 3] = ["UNIQUE KEY", "DUPLICATE KEY", "AGGREGATE KEY"];
+/// Doris 4.1 has renamed the clause.
+const SORT_KEYS: [&str; 2] = ["CLUSTER BY", "ORDER BY"];
 const PARTITIONS: [&str; 2] = ["\nPARTITION BY ", "\nAUTO PARTITION BY "];
 const DISTRIBUTION: &str = "\nDISTRIBUTED BY ";
+const PROPERTIES: &str = "\nPROPERTIES (\n\"";
 
 /// The text that is left to read.
 struct Cursor<'t>(&'t str);
@@ -123,6 +127,11 @@ impl<'t> Cursor<'t> {
         Some(Index { name, columns, kind, properties, comment: self.comment(" COMMENT ", ends)? })
     }
 
+    fn properties(&mut self) -> Option<Vec<(String, String)>> {
+        self.expect(PROPERTIES)?;
+        pairs(self.until("\"\n)", |rest| rest.is_empty() || rest.starts_with([';', '\n', ' ']))?, "\",\n\"")
+    }
+
     /// Reads a line that starts with one of `keywords`.
     fn clause(&mut self, keywords: &[&str]) -> Option<Clause> {
         self.0.strip_prefix('\n').filter(|line| keywords.iter().any(|keyword| line.starts_with(keyword)))?;
@@ -221,17 +230,37 @@ impl Definition {
             table.indexes.push(cursor.index()?);
         }
         cursor.expect(ENGINE)?;
-        table.key = cursor.clause(&["UNIQUE KEY", "DUPLICATE KEY", "AGGREGATE KEY"]);
-        table.cluster = cursor.clause(&["CLUSTER BY", "ORDER BY"]);
+        table.key = cursor.clause(&KEYS);
+        table.cluster = cursor.clause(&SORT_KEYS);
         let is_partitions = |rest: &str| PARTITIONS.iter().any(|keyword| rest.starts_with(keyword));
         table.comment = cursor.comment("\nCOMMENT ", |rest| is_partitions(rest) || rest.starts_with(DISTRIBUTION))?;
         if is_partitions(cursor.0) {
             table.partitioning = Some(partitioning(cursor.take(cursor.0.rfind(DISTRIBUTION)?)?)?);
         }
         table.distribution = cursor.clause(&["DISTRIBUTED BY "])?;
-        cursor.expect("\nPROPERTIES (\n\"")?;
-        let properties = cursor.until("\"\n)", |rest| rest.trim_start_matches(';').trim().is_empty())?;
-        table.properties = pairs(properties, "\",\n\"")?;
-        Some(table)
+        table.properties = cursor.properties()?;
+        cursor.0.trim_start_matches(';').trim().is_empty().then_some(table)
+    }
+
+    /// For a text that [`Self::parse`] rejects, as that of a newer Doris. Skips the columns and each unknown line, so the
+    /// result says whether the table can be loaded, but cannot create a copy.
+    pub(crate) fn parse_known_clauses(shown: &str) -> Self {
+        let mut cursor = Cursor(shown.rfind(ENGINE).and_then(|at| shown.get(at..)).unwrap_or_default());
+        let mut table = Self::default();
+        while !cursor.0.is_empty() {
+            if let Some(key) = cursor.clause(&KEYS) {
+                table.key.get_or_insert(key);
+            } else if let Some(sort_key) = cursor.clause(&SORT_KEYS) {
+                table.cluster = Some(sort_key);
+            } else if let Some(by) = cursor.clause(&PARTITIONS.map(str::trim_start)) {
+                table.partitioning = Some(Partitioning { by, partitions: Vec::new() });
+            } else if cursor.0.starts_with(PROPERTIES) {
+                table.properties = cursor.properties().unwrap_or_default();
+            } else {
+                cursor.eat("\n");
+                cursor.take_while(|c| c != '\n');
+            }
+        }
+        table
     }
 }

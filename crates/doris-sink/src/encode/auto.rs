@@ -5,7 +5,11 @@
 //! represent. All buffered rows of a target therefore have the same format, so equal keys have equal bytes and no load
 //! has to be flushed early.
 
+use core::ops::Range;
 use std::sync::Arc;
+
+use fearless_simd::prelude::*;
+use fearless_simd::{Level, dispatch, u8x32};
 
 use super::csv::{COLUMN, LINE, NULL};
 use super::escape::push_escaped;
@@ -17,6 +21,9 @@ pub(super) const FOR_COLUMN: u8 = 0xfd;
 const FOR_LINE: u8 = 0xfe;
 /// The placeholder for the backslash in the literal text `\N`.
 const FOR_BACKSLASH: u8 = 0xff;
+
+/// The bytes that a conversion examines at once.
+const BLOCK: usize = 32;
 
 /// Replaces the bytes that CSV cannot represent with placeholders.
 #[cold]
@@ -95,42 +102,91 @@ pub struct Converting<'t> {
 impl Converting<'_> {
     /// Converts the next bytes of the rows.
     pub fn push(&mut self, piece: &[u8], out: &mut Vec<u8>) {
-        for run in piece.split_inclusive(|b| matches!(*b, COLUMN | LINE)) {
-            match run {
-                [text @ .., end @ (COLUMN | LINE)] => {
-                    self.text(text, out);
-                    self.end_field(*end, out);
-                }
-                text => self.text(text, out),
+        dispatch!(Level::new(), simd => self.convert(simd, piece, out));
+    }
+
+    #[inline(always)]
+    fn convert<S: Simd>(&mut self, simd: S, piece: &[u8], out: &mut Vec<u8>) {
+        let mut done = 0;
+        for start in (0..piece.len()).step_by(BLOCK) {
+            let lanes = u8x32::load_array(simd, block(piece, start));
+            let special = lanes.simd_lt(b' ') | lanes.simd_eq(b'"') | lanes.simd_eq(b'\\') | lanes.simd_ge(ABSENT);
+
+            let mut places = special.to_bitmask();
+            while places != 0 {
+                let at = start.wrapping_add(places.trailing_zeros() as usize);
+                places &= places.wrapping_sub(1);
+                self.plain(piece, done..at, out);
+                self.special(piece.get(at).copied().unwrap_or_default(), out);
+                done = at.wrapping_add(1);
+            }
+        }
+        self.plain(piece, done..piece.len(), out);
+    }
+
+    /// Converts bytes that JSON leaves as they are.
+    #[inline(always)]
+    fn plain(&mut self, piece: &[u8], range: Range<usize>, out: &mut Vec<u8>) {
+        let text = piece.get(range.clone()).unwrap_or_default();
+        if text.is_empty() {
+            return;
+        }
+        if !self.in_string && self.head == b"\\" && text == b"N" {
+            return self.head.push(b'N');
+        }
+
+        self.begin_string(out);
+        if text.len() > BLOCK {
+            return out.extend_from_slice(text);
+        }
+        // A copy of a fixed size needs no function call.
+        let end = out.len().wrapping_add(text.len());
+        out.extend_from_slice(&block(piece, range.start));
+        out.truncate(end);
+    }
+
+    /// Converts a separator, a placeholder or a byte that JSON escapes.
+    #[inline(always)]
+    fn special(&mut self, byte: u8, out: &mut Vec<u8>) {
+        match byte {
+            COLUMN | LINE => self.end_field(byte, out),
+            b'"' if self.in_string => out.extend_from_slice(b"\\\""),
+            b'\\' | ABSENT if !self.in_string && self.head.is_empty() => self.head.push(byte),
+            _ => {
+                self.begin_string(out);
+                push_resolved(&[byte], out);
             }
         }
     }
 
-    fn text(&mut self, text: &[u8], out: &mut Vec<u8>) {
-        if !self.in_string && self.head.len().saturating_add(text.len()) <= NULL.len() {
-            return self.head.extend_from_slice(text);
-        }
-        self.begin_string(out);
-        push_resolved(text, out);
-    }
-
+    #[inline(always)]
     fn label(&mut self, out: &mut Vec<u8>) {
         let follows = core::mem::replace(&mut self.follows, true);
-        out.extend((!follows).then_some(b'{'));
-        self.labels.get(self.field).into_iter().for_each(|label| label.push_separated(out, follows));
+        if !follows {
+            out.push(b'{');
+        }
+        if let Some(label) = self.labels.get(self.field) {
+            label.push_separated(out, follows);
+        }
     }
 
+    #[inline(always)]
     fn begin_string(&mut self, out: &mut Vec<u8>) {
         if !core::mem::replace(&mut self.in_string, true) {
             self.label(out);
             out.push(b'"');
-            push_resolved(&self.head, out);
-            self.head.clear();
+            if !self.head.is_empty() {
+                push_resolved(&self.head, out);
+                self.head.clear();
+            }
         }
     }
 
+    #[inline(always)]
     fn end_field(&mut self, end: u8, out: &mut Vec<u8>) {
-        if self.head == NULL {
+        if self.in_string {
+            out.push(b'"');
+        } else if self.head == NULL {
             self.label(out);
             out.extend_from_slice(b"null");
         } else if self.head != [ABSENT] {
@@ -146,6 +202,18 @@ impl Converting<'_> {
             self.follows = false;
         }
     }
+}
+
+/// The bytes at `start`, padded with spaces.
+#[inline(always)]
+fn block(text: &[u8], start: usize) -> [u8; BLOCK] {
+    let rest = text.get(start..).unwrap_or_default();
+    rest.first_chunk().copied().unwrap_or_else(|| padded(rest))
+}
+
+#[cold]
+fn padded(text: &[u8]) -> [u8; BLOCK] {
+    core::array::from_fn(|at| text.get(at).copied().unwrap_or(b' '))
 }
 
 /// Appends the contents of a JSON string, replacing placeholders with the original characters.

@@ -111,7 +111,16 @@ impl LoadLines {
         self.line.clear();
         self.number = self.number.saturating_add(1);
         let end = if self.format == Format::Csv { LINE } else { b'\n' };
-        Ok(self.reader.read_until(end, &mut self.line)? > 0)
+        loop {
+            // `read_until` searches several times more slowly.
+            let part = self.reader.fill_buf()?;
+            let length = memchr::memchr(end, part).map_or(part.len(), |at| at.saturating_add(1));
+            self.line.extend_from_slice(part.get(..length).unwrap_or_default());
+            self.reader.consume(length);
+            if length == 0 || self.line.last() == Some(&end) {
+                return Ok(!self.line.is_empty());
+            }
+        }
     }
 
     pub(super) fn is_delete(&self) -> io::Result<bool> {

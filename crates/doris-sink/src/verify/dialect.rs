@@ -1,7 +1,9 @@
 //! Detects how a cluster prints values. This differs between versions, so each expression is tested on values with
 //! known text.
 
+use core::fmt::Arguments;
 use core::mem::{Discriminant, discriminant};
+use std::io::Write as _;
 
 use super::line_hash;
 use crate::error::SinkError;
@@ -16,39 +18,79 @@ enum Digits {
     Sixteen,
 }
 
+/// Has room for any number in scientific notation.
+type Buffer = [u8; 32];
+
+fn formatted<'b>(buffer: &'b mut Buffer, number: Arguments<'_>) -> &'b str {
+    let mut rest = buffer.as_mut_slice();
+    let unused = rest.write_fmt(number).map_or(0, |()| rest.len());
+    buffer.get(..buffer.len().saturating_sub(unused)).and_then(|text| str::from_utf8(text).ok()).unwrap_or_default()
+}
+
 /// The shortest text that parses back to `n`. If two candidates are equally close, it picks the one with an even last
 /// digit, as a BE does; Rust's `{:e}` picks the greater one.
-fn shortest(n: f64) -> String {
-    let text = format!("{n:e}");
+fn shortest([first, second]: &mut [Buffer; 2], n: f64) -> &str {
+    let text = formatted(first, format_args!("{n:e}"));
     let decimals = text.split_once('.').and_then(|(_, rest)| rest.find('e')).unwrap_or(0);
-    let even = format!("{n:.decimals$e}");
+    let even = formatted(second, format_args!("{n:.decimals$e}"));
     if even.parse() == Ok(n) { even } else { text }
 }
 
 impl Digits {
-    fn print(self, n: f64) -> String {
-        let scientific = if self == Self::Shortest { shortest(n) } else { format!("{n:.15e}") };
-        let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific };
+    /// Appends the text of `n`, and returns the number that it stands for.
+    fn write(self, n: f64, out: &mut Vec<u8>) -> f64 {
+        let mut buffers = [Buffer::default(); 2];
+        let scientific = match self {
+            Self::Shortest => shortest(&mut buffers, n),
+            Self::Sixteen => formatted(&mut buffers[0], format_args!("{n:.15e}")),
+        };
+        let (mantissa, exponent) = scientific.rsplit_once('e').unwrap_or((scientific, "0"));
         let (head, tail) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let tail = tail.trim_end_matches('0');
         let exponent = exponent.parse::<isize>().unwrap_or(0);
         let shift = exponent.unsigned_abs();
+
         let point = |fraction: &str| if fraction.is_empty() { "" } else { "." };
+        let zeros = |count: usize| "000000000000000".get(..count).unwrap_or_default();
+        let mut push = |parts: &[&str]| parts.iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
         match exponent {
             0..16 => {
                 let (whole, fraction) = tail.split_at_checked(shift).unwrap_or((tail, ""));
-                format!("{head}{whole:0<shift$}{}{fraction}", point(fraction))
+                push(&[head, whole, zeros(shift.saturating_sub(whole.len())), point(fraction), fraction]);
             }
-            -4..0 => format!("{}0.{:0>shift$}{tail}", if n < 0.0 { "-" } else { "" }, head.trim_start_matches('-')),
-            _ => format!("{head}{}{tail}e{exponent:+03}", point(tail)),
+            -4..0 => {
+                let start = if n < 0.0 { "-0." } else { "0." };
+                push(&[start, zeros(shift.saturating_sub(1)), head.trim_start_matches('-'), tail]);
+            }
+            _ => {
+                let sign = if exponent < 0 { "e-" } else { "e+" };
+                push(&[head, point(tail), tail, sign, zeros((shift < 10).into()), itoa::Buffer::new().format(shift)]);
+            }
+        }
+        scientific.parse().unwrap_or(n)
+    }
+
+    /// Appends the text of `n`, then `~` and the rounding error of that text.
+    fn write_exactly(self, n: f64, out: &mut Vec<u8>) {
+        let rest = n - self.write(n, out);
+        out.push(b'~');
+        if rest == 0.0 {
+            out.push(b'0');
+        } else {
+            self.write(rest, out);
         }
     }
 
-    /// Prints `n`, then `~` and the rounding error of that text.
+    fn print(self, n: f64) -> String {
+        let mut text = Vec::new();
+        self.write(n, &mut text);
+        String::from_utf8_lossy(&text).into_owned()
+    }
+
     fn exactly(self, n: f64) -> String {
-        let text = self.print(n);
-        let rest = n - text.parse().unwrap_or(n);
-        if rest == 0.0 { text + "~0" } else { format!("{text}~{}", self.print(rest)) }
+        let mut text = Vec::new();
+        self.write_exactly(n, &mut text);
+        String::from_utf8_lossy(&text).into_owned()
     }
 }
 
@@ -158,16 +200,18 @@ impl Dialect {
         self.hashes_lines
     }
 
-    /// The expected text of a DOUBLE. `None` if Doris returns NULL for it.
-    pub(crate) fn double(&self, n: f64) -> Option<String> {
+    /// Appends the expected text of a DOUBLE. `None` if Doris returns NULL for it.
+    pub(crate) fn write_double(&self, n: f64, out: &mut Vec<u8>) -> Option<()> {
         match GREATEST.iter().zip(&self.greatest).find(|(greatest, _)| **greatest == n) {
-            Some((_, text)) => text.clone(),
-            None => self.double.map(|way| way.exactly(n)),
+            Some((_, text)) => out.extend_from_slice(text.as_ref()?.as_bytes()),
+            None => self.double?.write_exactly(n, out),
         }
+        Some(())
     }
 
-    pub(crate) fn float(&self, n: f32) -> Option<String> {
-        self.float.map(|way| way.print(n.into()))
+    pub(crate) fn write_float(&self, n: f32, out: &mut Vec<u8>) -> Option<()> {
+        self.float?.write(n.into(), out);
+        Some(())
     }
 }
 

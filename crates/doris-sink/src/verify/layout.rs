@@ -102,6 +102,8 @@ pub struct Layout {
     shard: Option<String>,
     /// Only the rows that match this condition are compared.
     condition: Option<String>,
+    /// Only the rows that match this condition are scanned. A lookup by key ignores it.
+    scanned: Option<String>,
 }
 
 impl Layout {
@@ -176,6 +178,7 @@ impl Layout {
             marker: None,
             shard: None,
             condition: None,
+            scanned: None,
         })
     }
 
@@ -241,24 +244,35 @@ impl Layout {
         Self { condition: Some(format!("({condition})")), ..self }
     }
 
+    /// Scans only the rows in Doris that match an SQL condition. A lookup by key still finds the others.
+    pub fn scan_only(&mut self, condition: &str) {
+        self.scanned = Some(format!("({condition})"));
+    }
+
     /// The conditions for the rows that are compared.
     fn scope(&self) -> impl Iterator<Item = String> {
         let unmarked = self.marker.iter().map(|marker| format!("{marker} IS NULL"));
         unmarked.chain(self.shard.clone()).chain(self.condition.clone())
     }
 
-    /// `condition`, within the shard if the table is a merged one.
+    /// `condition`, within the scanned rows of the shard.
     pub(super) fn in_shard(&self, condition: String) -> String {
-        self.shard.iter().fold(condition, |condition, shard| format!("{condition} AND {shard}"))
+        self.shard.iter().chain(&self.scanned).fold(condition, |all, term| format!("{all} AND {term}"))
     }
 
     /// Returns the text of a column in a Doris row, with any configured type conversion or time zone undone. `None` for
     /// NULL, or if no source value maps to the stored one.
     #[must_use]
     pub fn source_text(&self, row: &RowText, column: &str) -> Option<String> {
+        self.unconverted_text(column, self.stored_text(row, column)?)
+    }
+
+    /// The same for one value of a column, as Doris prints it.
+    #[must_use]
+    pub fn unconverted_text(&self, column: &str, stored: &str) -> Option<String> {
         let compared = self.columns.iter().find(|compared| compared.name == column)?;
         let is_later = false;
-        compared.printer.unconverted(self.stored_text(row, column)?, is_later)
+        compared.printer.unconverted(stored, is_later)
     }
 
     /// The quoted name in Doris of the source column at `ordinal`, if it is compared.
@@ -440,8 +454,8 @@ impl Layout {
 
     pub(super) fn in_range(&self, range: &SinkRange) -> String {
         let above = range.lo.iter().map(|lo| self.beyond(lo, ">", ">"));
-        let terms: Vec<String> =
-            above.chain(range.hi.iter().map(|hi| self.beyond(hi, "<", "<="))).chain(self.scope()).collect();
+        let below = range.hi.iter().map(|hi| self.beyond(hi, "<", "<="));
+        let terms = Vec::from_iter(above.chain(below).chain(self.scope()).chain(self.scanned.clone()));
         if terms.is_empty() { "1 = 1".to_owned() } else { terms.join(" AND ") }
     }
 
@@ -457,6 +471,16 @@ impl Layout {
             Some((first, Some(value))) => format!("{} AND {exact}", first.compared(&format!("{op}="), Some(value))),
             _ => exact,
         }
+    }
+
+    /// The condition for the rows with these keys. Doris plans a list much faster than as many alternatives.
+    pub(super) fn is_among(&self, keys: &[SinkKey]) -> String {
+        let literal = |key: &SinkKey| key.parts().next()?.literal();
+        if let ([column], Some(list)) = (self.key.as_slice(), keys.iter().map(literal).collect::<Option<Vec<_>>>()) {
+            let is_listed = format!("{} IN ({})", quote_name(&column.name), list.join(", "));
+            return Vec::from_iter([is_listed].into_iter().chain(self.scope())).join(" AND ");
+        }
+        Vec::from_iter(keys.iter().map(|key| format!("({})", self.is_key(key)))).join(" OR ")
     }
 
     pub(crate) fn is_key(&self, key: &SinkKey) -> String {

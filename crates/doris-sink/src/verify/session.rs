@@ -293,8 +293,7 @@ impl Session {
 
     /// Returns the rows with these keys. `keys` must not be empty.
     pub async fn rows(&mut self, layout: &Layout, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, SinkError> {
-        let which: Vec<String> = keys.iter().map(|key| format!("({})", layout.is_key(key))).collect();
-        self.stored(layout, &layout.row_parts(), &which.join(" OR "), joined).await
+        self.stored(layout, &layout.row_parts(), &layout.is_among(keys), joined).await
     }
 
     async fn stored_hashes(&mut self, layout: &Layout, which: &str) -> Result<Vec<StoredRow<RowHash>>, SinkError> {

@@ -1,6 +1,7 @@
 //! The text form of a row: its fields, each prefixed with its length.
 
 use super::RowHash;
+use millstream_binlog::internal::push_short;
 
 /// One column of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,14 +21,15 @@ pub struct RowText(pub(super) Vec<u8>);
 
 impl RowText {
     /// Appends a field.
+    #[inline]
     pub fn push(&mut self, field: Field<'_>) {
         match field {
             Field::Null => self.0.push(b'N'),
             Field::Unknown => self.0.push(b'?'),
             Field::Text(text) => {
-                self.0.extend_from_slice(itoa::Buffer::new().format(text.len()).as_bytes());
+                push_short(&mut self.0, itoa::Buffer::new().format(text.len()).as_bytes());
                 self.0.push(b':');
-                self.0.extend_from_slice(text);
+                push_short(&mut self.0, text);
             }
         }
     }

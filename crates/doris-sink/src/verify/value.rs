@@ -37,10 +37,10 @@ impl Printer {
             ColumnValue::Year(n) => push(itoa::Buffer::new().format(n)),
             // A DOUBLE column holds the parsed text of the FLOAT, not its widened value.
             ColumnValue::Float(n) if self.stored == DorisType::Double => {
-                push(&dialect.double(crate::encode::float_text(&mut zmij::Buffer::new(), n).parse().ok()?)?);
+                dialect.write_double(crate::encode::float_text(&mut zmij::Buffer::new(), n).parse().ok()?, out)?;
             }
-            ColumnValue::Float(n) => push(&dialect.float(n)?),
-            ColumnValue::Double(n) => push(&dialect.double(n)?),
+            ColumnValue::Float(n) => dialect.write_float(n, out)?,
+            ColumnValue::Double(n) => dialect.write_double(n, out)?,
             ColumnValue::Decimal { bytes, precision, scale } => Decimal::new(bytes, precision, scale)?.write_to(out),
             ColumnValue::DecimalText(text) => out.extend_from_slice(text),
             ColumnValue::Text { bytes, charset } if charset.is_utf8() => out.extend_from_slice(bytes),

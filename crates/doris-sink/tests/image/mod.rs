@@ -11,7 +11,7 @@ use fastrand::Rng;
 use millstream_binlog::internal::{ColumnPicker, RowLayout, Step};
 use millstream_binlog::{Column, ColumnType, ColumnValue, Row, TableSchema};
 use millstream_doris_sink::internal::verify::{is_hashed, line_hash};
-use millstream_doris_sink::internal::{EventEncoder, ImageEncoder, Lines, RowEncoding, Stored, ValueRules};
+use millstream_doris_sink::internal::{Conversion, EventEncoder, ImageEncoder, Lines, RowEncoding, Stored, ValueRules};
 use millstream_doris_sink::{
     Batch, Binary, Body, EncodeOptions, Format, InvalidDate, Mode, Op, RowEncoder, RowMeta, TargetTable,
 };
@@ -97,6 +97,10 @@ impl Table {
     fn in_zone(self, zone: &str) -> Self {
         let mut rules = ValueRules::default();
         rules.zone = zone.parse().unwrap();
+        self.with_rules(rules)
+    }
+
+    fn with_rules(self, rules: ValueRules) -> Self {
         let encoding = RowEncoding { rules, auto: true, ..RowEncoding::default() };
         let encoder = RowEncoder::new(&self.shown, &self.target, encoding);
         Self { csv: encoder.clone(), encoder, ..self }
@@ -353,6 +357,39 @@ fn a_result_row_with_a_negative_zero_is_not_hashed_with_its_sign() {
     let hashed =
         |text: &str| table.compare(&[(Op::Read, [&[0, 0, text.len() as u8], text.as_bytes()].concat())], &META);
     assert_eq!(["-0.00", "0.00", "-0.01", "-1.50", "001.50"].map(hashed), [0, 1, 1, 1, 1]);
+}
+
+#[test]
+fn both_encoders_round_wide_decimals_alike() {
+    let mut rng = Rng::with_seed(26);
+    let mut fast = 0;
+    for _ in 0..tables() {
+        let precision = rng.u8(39..=65);
+        let scale = rng.u8(..=38);
+        let mut rules = ValueRules::default();
+        rules.conversions.push(("c0".to_owned(), Conversion::WideDecimal));
+        let mut table = Table::of(vec![ColumnType::Decimal { precision, scale }]).with_rules(rules);
+
+        for _ in 0..8 {
+            let alphabet = rng.choice(["0123456789", "09999", "0", "00005", "9", "49"]).unwrap();
+            let whole_digits = rng.u8(1..=precision - scale) >> rng.u8(..4);
+            let sign = if rng.bool() { "-" } else { "" };
+            let mut digits = |count| {
+                String::from_iter((0..count).filter_map(|_| rng.choice(alphabet.as_bytes()).map(|b| char::from(*b))))
+            };
+            let whole = format!("{:0>1}", digits(whole_digits).trim_start_matches('0'));
+            let text = if scale == 0 { format!("{sign}{whole}") } else { format!("{sign}{whole}.{}", digits(scale)) };
+
+            let mut image = vec![0];
+            millstream_binlog::value::Decimal::pack(text.as_bytes(), precision, scale, &mut image).unwrap();
+            table.result = None;
+            fast += table.compare(&[(Op::Create, image)], &META);
+
+            table.result = Some(vec![ColumnDefinition::text("c0")]);
+            fast += table.compare(&[(Op::Read, [&[0, 0, text.len() as u8], text.as_bytes()].concat())], &META);
+        }
+    }
+    assert!(fast > 4 * tables(), "only {fast} rows took the fast path");
 }
 
 #[test]

@@ -10,16 +10,6 @@ use crate::name::QualifiedName;
 use crate::schema::ddl::{Action, ForeignKey};
 use crate::schema::versioned;
 
-/// Row event flag: the session had `foreign_key_checks = 0`, so no cascade ran.
-const NO_FOREIGN_KEY_CHECKS: u16 = 0x2;
-/// Row event flag of MySQL 9.6 and later: the cascaded changes are in the binlog.
-const CASCADES_ARE_LOGGED: u16 = 0x10;
-
-/// Whether an event can have caused cascades that are not in the binlog.
-pub(super) fn may_cascade(rows: &RowsEvent<'_>) -> bool {
-    rows.kind != RowsKind::Write && rows.flags & (NO_FOREIGN_KEY_CHECKS | CASCADES_ARE_LOGGED) == 0
-}
-
 /// Formats a referenced column's value for looking up child rows; `None` for types that are not looked up by value.
 pub(crate) fn value_text(column: &Column, value: ColumnValue<'_>) -> Option<String> {
     use ColumnValue as V;
@@ -96,7 +86,7 @@ impl ParentEvent<'_> {
         moves: &mut Moves,
         now: u64,
     ) -> Result<(), Error> {
-        let cascades = may_cascade(self.rows);
+        let cascades = self.rows.may_cascade();
         let stale = suspects.origins(graph, self.table);
         if !cascades && stale.oldest().is_none() {
             return Ok(());
@@ -135,7 +125,7 @@ impl ParentEvent<'_> {
         };
         // A parent row with NULL in a referenced column cannot have child rows.
         let is_referenced = |image: &&Image<'_>| !image.contains(&Some(ColumnValue::Null));
-        let acts = |action: Action| action != Action::None && may_cascade(self.rows);
+        let acts = |action: Action| action != Action::None && self.rows.may_cascade();
         // If an insert overwrites a stale row in Doris, only the key columns are known to be equal in both rows.
         let is_in_key = ordinals.iter().all(|at| schema.key.contains(at));
         let may_overwrite = stale.deeper().oldest().is_some();

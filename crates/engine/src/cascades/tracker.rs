@@ -14,7 +14,7 @@ use super::moves::Moves;
 use super::unions::Unions;
 use crate::cascades::catalog::Definition;
 use crate::cascades::graph::Graph;
-use crate::cascades::rows::{ParentEvent, may_cascade};
+use crate::cascades::rows::ParentEvent;
 use crate::cascades::scope::{HiddenKeys, Scope, Unfollowed};
 use crate::cascades::suspects::{Origins, Stored, Suspects, Value, Work};
 use crate::name::QualifiedName;
@@ -332,7 +332,7 @@ impl Cascades {
     /// decoded (`None`) always counts.
     #[inline]
     pub(crate) fn count(&mut self, rows: Option<&RowsEvent<'_>>) {
-        self.unlogged = self.unlogged.wrapping_add(rows.is_none_or(may_cascade).into());
+        self.unlogged = self.unlogged.wrapping_add(rows.is_none_or(RowsEvent::may_cascade).into());
     }
 
     /// Records the values in a parent table's row event that may have cascaded to its children. `captured` is the

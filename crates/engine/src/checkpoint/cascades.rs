@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use crate::checkpoint::{Backend, Store, StoreError, decode, encode};
 
-const SUSPECTS: &str = "cascade_suspects";
+pub(crate) const SUSPECTS: &str = "cascade_suspects";
 
 impl<B: Backend + ?Sized> Store<B> {
     pub(crate) fn suspects<T: DeserializeOwned + Default>(&self) -> Result<T, StoreError> {

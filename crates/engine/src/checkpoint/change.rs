@@ -286,6 +286,11 @@ pub(crate) enum SwapProof {
 }
 
 impl Altering {
+    /// Whether the target gets the rows of another table.
+    pub(crate) fn fills(&self) -> bool {
+        self.steps.iter().any(Step::is_fill)
+    }
+
     pub(crate) fn step(&self) -> Option<&Step> {
         self.steps.get(self.next)
     }

@@ -103,6 +103,9 @@ impl Defaults {
         if self.has_doris_tls
             && let Some(doris) = config.sink.doris()
         {
+            if !doris.tls_latch.is_set() {
+                doris.idle_sessions.clear();
+            }
             doris.tls_latch.set();
         }
     }

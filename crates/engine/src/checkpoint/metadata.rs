@@ -13,6 +13,10 @@ pub(crate) enum MetadataKey {
     LastStop,
     /// When the last run stopped cleanly. It is null from the start of a run until then.
     CleanStop,
+    /// What `millstream pause` has stopped.
+    Pause,
+    /// The warnings that `millstream dismiss` has ended.
+    Dismissed,
     /// The recent events, for `status`.
     Events,
     /// The targets whose first snapshot may be unfinished. With at-least-once delivery, their stored positions look like
@@ -133,6 +137,8 @@ impl MetadataKey {
             | Self::FirstSnapshots
             | Self::CleanStop
             | Self::Events
+            | Self::Pause
+            | Self::Dismissed
             | Self::SnapshotRows
             | Self::CheckedTargets
             | Self::Worker
@@ -176,7 +182,7 @@ impl MetadataKey {
         }
     }
 
-    pub(super) const fn key(self) -> &'static str {
+    pub(crate) const fn key(self) -> &'static str {
         match self {
             Self::History => "remark/history",
             Self::Resume => "remark/resume",
@@ -204,6 +210,8 @@ impl MetadataKey {
             Self::StartDoubts => "remark/start_doubts",
             Self::ErrantGtids => "remark/errant_gtids",
             Self::Skip => "remark/skip",
+            Self::Pause => "remark/pause",
+            Self::Dismissed => "remark/dismissed",
             Self::UnusedTables => "remark/unused_tables",
             Self::LeastEra => "remark/least_era",
             Self::ClaimDatabases => "remark/claim_databases",

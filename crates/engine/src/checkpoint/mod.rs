@@ -15,7 +15,6 @@ pub(crate) mod exposure;
 mod fencing;
 mod file;
 mod gtid_base;
-mod history_faults;
 mod leftover;
 mod memory;
 mod metadata;
@@ -44,6 +43,7 @@ mod trigger;
 pub(crate) mod versions;
 
 pub use backend::Backend;
+pub(crate) use cascades::SUSPECTS;
 pub(crate) use change::{
     Altering, Computation, Converted, Feed, Marker, NewType, PendingChanges, Rebuild, Rewind, Step, SwapProof, Sweep,
 };
@@ -57,7 +57,6 @@ pub(crate) use fencing::SEQUENCE_BITS;
 pub use fencing::{Eras, Mark, Standing};
 pub(crate) use fencing::{Reach, era_of, first_number};
 pub use file::FileBackend;
-pub(crate) use history_faults::{FaultCause, Severity};
 pub(crate) use leftover::{Leftover, Overlap, Rescue};
 pub use memory::MemoryBackend;
 pub(crate) use metadata::{MetadataKey, RebuildWhen, Skip};

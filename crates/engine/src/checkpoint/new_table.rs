@@ -1,15 +1,16 @@
 //! The tables that the binlog has created or renamed, from that statement until they are captured.
 
 use millstream_doris_sink::Mode;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use super::notes::TableNotes;
 use super::parking::Departed;
-use super::schema::{StoredTable, from_stored, to_stored};
+use super::schema::{StoredTable, read_table, write_table};
 use crate::name::QualifiedName;
 use crate::offset::{SourceOffset, TxnId};
 use crate::schema::ddl::LoggedStatement;
 use crate::schema::lineage::Ancestry;
+use crate::schema::partitions::Partitions;
 
 pub(super) const NEW_TABLE: &str = "new_table/";
 
@@ -24,6 +25,9 @@ pub(crate) struct NewTable {
     pub(crate) at: SourceOffset,
     /// Its definition at that position, as far as the binlog tells it.
     pub(crate) definition: Option<Definition>,
+    /// Its partitions before its first change. Those of a renamed table come with its rows.
+    #[serde(default)]
+    pub(crate) partitions: Partitions,
     pub(crate) rows: EarlierRows,
     /// Whether it is a [shadow table](crate::config::shadows).
     pub(crate) is_shadow: bool,
@@ -43,6 +47,21 @@ impl NewTable {
     /// Whether the catalog still shows it as it was at `at`.
     pub(crate) const fn is_in_catalog(&self) -> bool {
         !self.is_altered && self.end.is_none()
+    }
+
+    /// Whether it has had no rows so far.
+    pub(crate) const fn is_blank(&self) -> bool {
+        matches!(self.rows, EarlierRows::None | EarlierRows::InSource) && !self.has_changes
+    }
+
+    /// The table that has yet to reach the statement which copies its definition.
+    pub(crate) fn awaited_original(&self) -> Option<&QualifiedName> {
+        if let FirstDefinition::Awaited(original) = &self.definition.as_ref()?.first { Some(original) } else { None }
+    }
+
+    /// Whether it can be described only when another table has reached its statement.
+    pub(crate) fn awaits_other_table(&self) -> bool {
+        matches!(self.rows, EarlierRows::Awaited(_)) || self.awaited_original().is_some() && !self.is_in_catalog()
     }
 
     pub(crate) fn former_targets(&self) -> &[FormerTarget] {
@@ -65,20 +84,14 @@ pub(crate) enum FirstDefinition {
     Statement { create: LoggedStatement, is_collation_lost: bool },
     /// That of a captured table.
     Copied(#[serde(serialize_with = "write_table", deserialize_with = "read_table")] Box<StoredTable>),
+    /// That of this table, which is still catching up with the `CREATE TABLE … LIKE`.
+    Awaited(QualifiedName),
 }
 
 impl From<FirstDefinition> for Definition {
     fn from(first: FirstDefinition) -> Self {
         Self { first, alters: Vec::new() }
     }
-}
-
-fn write_table<S: Serializer>(table: &StoredTable, serializer: S) -> Result<S::Ok, S::Error> {
-    to_stored(table).serialize(serializer)
-}
-
-fn read_table<'d, D: Deserializer<'d>>(deserializer: D) -> Result<Box<StoredTable>, D::Error> {
-    from_stored(Deserialize::deserialize(deserializer)?, NEW_TABLE).map(Box::new).map_err(serde::de::Error::custom)
 }
 
 /// Where the rows are that a table has at its position.
@@ -88,6 +101,8 @@ pub(crate) enum EarlierRows {
     None,
     /// Only a snapshot can supply them.
     InSource,
+    /// The merged table copies them from the shard's former name, and a snapshot then replaces them.
+    OfShard,
     /// The table had this name before, and its targets have yet to reach the statement.
     Awaited(QualifiedName),
     InDoris(Box<FormerTable>),
@@ -100,6 +115,9 @@ pub(crate) struct FormerTable {
     pub(crate) notes: TableNotes,
     /// Those of its targets that have all its rows.
     pub(crate) targets: Vec<FormerTarget>,
+    /// Whether one of its histories was quarantined, and so has missed changes.
+    #[serde(default)]
+    pub(crate) has_stopped_history: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,4 +138,6 @@ pub(crate) struct ShadowRows {
     pub(crate) original: QualifiedName,
     pub(crate) cut_over: TxnId,
     pub(crate) target: FormerTarget,
+    #[serde(default)]
+    pub(crate) partitions: Partitions,
 }

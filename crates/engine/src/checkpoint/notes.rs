@@ -19,13 +19,12 @@ pub(crate) use doubt::{Doubt, DoubtCause, DoubtedTables, Suspect};
 pub(crate) use missing::Missing;
 pub(crate) use target::{Alias, GapCause, Retry, RetryPhase, TargetNotes, TargetRecords};
 
-use super::history_faults::{FaultCause, HistoryFaults};
 use super::is_default;
 use super::parking::{Departed, Parking};
-use super::resume::{Resuming, Stop};
+use super::resume::{Resuming, SchemaVersion, Stop};
 use crate::checkpoint::state::StoredTarget;
 use crate::config::{Drops, Reloads, SchemaPolicy};
-use crate::delivery::{SourceOffset, TargetNo};
+use crate::delivery::{SourceOffset, TargetNo, TxnId};
 use crate::name::QualifiedName;
 use crate::schema::hidden::has_column_name;
 use crate::schema::partitions::Partitions;
@@ -83,9 +82,6 @@ pub(crate) struct TableNotes {
     /// Whether any upsert target has `keep_deleted`. Each start sets this from the configuration.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) keeps_deleted: bool,
-    /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) history_lacks_rows: bool,
     /// The sequence number of the last truncate marker, unless a snapshot has begun since.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) marked_at: Option<i64>,
@@ -111,6 +107,9 @@ pub(crate) struct TableNotes {
     /// The position after a DDL statement. Earlier rows are already in the targets, and may have a different schema.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) since: Option<SourceOffset>,
+    /// The last statement that was applied with a pause. It identifies the [`SchemaVersion`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) last_change: Option<TxnId>,
     /// Set if the schema was read from the catalog. The schema may already reflect statements up to this position.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) from_catalog: Option<LogPlace>,
@@ -252,13 +251,6 @@ impl TableNotes {
         self.targets.iter().find(|(_, target)| is_it(target)).map(|(sink, _)| sink)
     }
 
-    /// Sets the severity of the histories' faults. Call it after one was added, and when the settings may have changed.
-    pub(crate) fn judge_histories(&mut self, policy: SchemaPolicy, is_stand_in: impl Fn(&QualifiedName) -> bool) {
-        for (sink, target) in self.targets.iter_mut().filter(|(_, target)| !target.history_faults.is_empty()) {
-            target.history_faults.judge(policy, is_stand_in(sink));
-        }
-    }
-
     /// Whether the source can supply all rows of a target again. Only then may its undelivered changes be discarded unasked.
     pub(crate) fn keeps_no_rows(&self, mode: Mode) -> bool {
         mode.holds_current_rows()
@@ -270,7 +262,6 @@ impl TableNotes {
 
     /// Clears what is recorded about the gaps of append targets, once they begin with a new snapshot.
     pub(crate) fn history_restarted(&mut self) {
-        self.history_lacks_rows = false;
         self.gaps.clear();
     }
 
@@ -278,7 +269,6 @@ impl TableNotes {
     pub(crate) fn emptied(&mut self) {
         self.history_restarted();
         for target in self.targets.values_mut() {
-            target.history_faults = HistoryFaults::default();
             target.awaits_replacement = false;
             target.has_earlier_shard_rows = false;
             target.is_outdated = false;
@@ -301,7 +291,6 @@ impl TableNotes {
         self.awaits_choice = former.awaits_choice;
         self.created_at = former.created_at;
         self.keyless_since = former.keyless_since;
-        self.history_lacks_rows = former.history_lacks_rows;
         self.history_end = former.history_end;
         self.gaps.clone_from(&former.gaps);
         self.kept_computed.clone_from(&former.kept_computed);
@@ -351,10 +340,7 @@ impl TableNotes {
     /// Whether `schema.reloads = "replace"` may drop a stand-in history: it has no rows that are kept for another reason.
     pub(crate) fn is_replaceable(&self, history: &QualifiedName, policy: SchemaPolicy) -> bool {
         let target = self.target(history);
-        let has_partitions = self.history_lacks_rows
-            || target.has_rows_of_partitions
-            || target.history_faults.has(&FaultCause::DroppedPartition);
-        let is_kept = has_partitions && policy.drops != Drops::Follow
+        let is_kept = target.has_rows_of_partitions && policy.drops != Drops::Follow
             || target.is_requested_history
             || target.is_of_dropped_table;
         policy.reloads == Reloads::Replace && !is_kept
@@ -393,7 +379,33 @@ impl TableNotes {
         self.forbid_resuming_until_undone(why);
         for stop in self.stops_mut() {
             stop.point.definition = None;
+            stop.schema = None;
         }
+    }
+
+    /// Like `forbid_resuming`, for the targets that lack a schema of their own.
+    pub(crate) fn miss_schema_change(&mut self) {
+        for stop in self.stops_mut() {
+            stop.point.definition = None;
+            if stop.resuming.is_possible() && stop.schema.is_none() {
+                stop.resuming = Resuming::Impossible(Self::SCHEMA_CHANGED.to_owned());
+            }
+        }
+    }
+
+    pub(crate) fn schema_version(&self, table: super::schema::StoredTable) -> SchemaVersion {
+        let Self { last_change, since, excluded, shaped, withheld, renames, partitions, .. } = self.clone();
+        SchemaVersion { table: Box::new(table), last_change, since, excluded, shaped, withheld, renames, partitions }
+    }
+
+    /// Whether the table has the schema of this version.
+    pub(crate) fn is_at(&self, version: &SchemaVersion) -> bool {
+        self.last_change == version.last_change
+    }
+
+    pub(crate) fn return_to(&mut self, version: SchemaVersion) {
+        let SchemaVersion { last_change, since, excluded, shaped, withheld, renames, partitions, .. } = version;
+        *self = Self { last_change, since, excluded, shaped, withheld, renames, partitions, ..core::mem::take(self) };
     }
 
     /// Like `forbid_resuming`, but a target that changed settings have stopped still resumes if they are restored.
@@ -405,7 +417,7 @@ impl TableNotes {
         }
     }
 
-    /// Records that the upsert target `sink` must be compared with the source.
+    /// Records that the target `sink` may differ from the source.
     pub(crate) fn doubt(&mut self, sink: &QualifiedName, cause: DoubtCause) {
         self.target_mut(sink).comparison.raise(Doubt::new(cause));
     }

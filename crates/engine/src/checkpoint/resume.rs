@@ -5,11 +5,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::delivery::{Progress, TargetNo};
+use super::schema::{StoredTable, read_table, write_table};
+use crate::delivery::{Progress, SourceOffset, TargetNo, TxnId};
 use crate::offset::XaCheckpoint;
+use crate::schema::partitions::Partitions;
+use crate::schema::shape::ColumnHistory;
+use crate::schema::withheld::Withheld;
 
-/// The position from which a quarantined target can resume. It is valid only while the stored schema and shape still
-/// match that position.
+/// The position from which a quarantined target can resume. It is valid only with the schema and the shape
+/// of that position.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ResumePoint {
     pub(crate) progress: Progress,
@@ -39,6 +43,23 @@ pub(crate) struct Stop {
     /// Whether the target failed after a resync was requested, so that the rebuild does not wait for a replay.
     #[serde(default)]
     pub(crate) is_after_request: bool,
+    /// Set if the table has changed its schema without this target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) schema: Option<Box<SchemaVersion>>,
+}
+
+/// Everything of a table that its statements change, as of one position.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SchemaVersion {
+    #[serde(serialize_with = "write_table", deserialize_with = "read_table")]
+    pub(crate) table: Box<StoredTable>,
+    pub(super) last_change: Option<TxnId>,
+    pub(super) since: Option<SourceOffset>,
+    pub(super) excluded: Vec<String>,
+    pub(super) shaped: ColumnHistory,
+    pub(super) withheld: Withheld,
+    pub(super) renames: Vec<(String, String)>,
+    pub(super) partitions: Option<Box<Partitions>>,
 }
 
 /// Whether a quarantined target can resume from its [`ResumePoint`].

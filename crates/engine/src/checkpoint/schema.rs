@@ -253,6 +253,15 @@ pub(crate) fn from_stored(stored: StoredSchema, key: &str) -> Result<StoredTable
     Ok(StoredTable { schema, index: stored.index, defaults: stored.defaults, details, needs_full_scan })
 }
 
+/// For a table inside another record.
+pub(super) fn write_table<S: serde::Serializer>(table: &StoredTable, serializer: S) -> Result<S::Ok, S::Error> {
+    to_stored(table).serialize(serializer)
+}
+
+pub(super) fn read_table<'d, D: serde::Deserializer<'d>>(deserializer: D) -> Result<Box<StoredTable>, D::Error> {
+    from_stored(Deserialize::deserialize(deserializer)?, "table").map(Box::new).map_err(serde::de::Error::custom)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

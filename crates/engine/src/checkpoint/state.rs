@@ -143,10 +143,6 @@ impl TargetKinds {
     pub(crate) fn of(&self, target: TargetNo, mode: Mode) -> TargetKind {
         TargetKind::of(mode, !self.mirrors.contains(&target))
     }
-
-    pub(crate) fn has_mirror(&self) -> bool {
-        !self.mirrors.is_empty()
-    }
 }
 
 impl StoredState {

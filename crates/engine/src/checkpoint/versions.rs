@@ -12,10 +12,26 @@ use crate::name::QualifiedName;
 pub(crate) struct Versions {
     /// The name, ID and version of a few partitions.
     pub(crate) partitions: Vec<(String, u64, u64)>,
+    /// Only for a table with more partitions than those.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) all: Option<PartitionSums>,
     /// The sequence number of the table's last change at that time, if it is known. It shows whether a table that
     /// was empty has been loaded since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last: Option<i64>,
+}
+
+/// Describes any number of partitions in a fixed size.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PartitionSums {
+    /// The ID of the partition that a retention drops first.
+    pub(crate) oldest: u64,
+    /// The greatest name.
+    pub(crate) up_to: String,
+    /// The sum of the names' hashes.
+    pub(crate) names: u64,
+    pub(crate) ids: u64,
+    pub(crate) versions: u64,
 }
 
 pub(super) fn key(table: &QualifiedName) -> String {

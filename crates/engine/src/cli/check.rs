@@ -4,6 +4,7 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use clap::Args;
+use serde_json::Value;
 
 use crate::cli::file::{self, default_file};
 use crate::cli::log::{self, LogFormat};
@@ -18,6 +19,7 @@ use crate::text::{one_line, plural};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   millstream check -c shop.toml
+  millstream check --against state.json
   millstream check --ddl > tables.sql")]
 pub(super) struct CheckArgs {
     /// Configuration file (TOML)
@@ -32,6 +34,12 @@ pub(super) struct CheckArgs {
     /// Print the result as JSON, with what the next start does with each target
     #[arg(long, conflicts_with = "ddl")]
     json: bool,
+    /// Check only the file. This needs no server, state or secret
+    #[arg(long, conflicts_with_all = ["ddl", "on_existing"])]
+    offline: bool,
+    /// Predict from this output of `millstream state describe`, on a machine that lacks the state
+    #[arg(long, value_name = "FILE", conflicts_with = "offline")]
+    against: Option<PathBuf>,
     /// Override sink.on_existing: what to do with rows that a new target already has
     #[arg(long, value_name = "MODE")]
     on_existing: Option<ExistingRows>,
@@ -39,7 +47,12 @@ pub(super) struct CheckArgs {
 
 pub(super) fn check(args: &CheckArgs) -> Result<(), Failure> {
     log::to_stderr(args.log_format);
-    let mut config = file::load(&args.config)?;
+    if args.offline {
+        return check_file(args);
+    }
+
+    let mut config = file::load(&args.config).or_else(|failure| reject_file(args, failure))?;
+    config.described_state.clone_from(&args.against);
     if let Some(mode) = args.on_existing {
         config.set_existing_rows(mode).map_err(|why| Failure::refused(why.to_owned()))?;
     }
@@ -51,7 +64,6 @@ pub(super) fn check(args: &CheckArgs) -> Result<(), Failure> {
         let prefix = if args.ddl { "-- " } else { "" };
         with_file(text, file::name().as_deref()).lines().map(|line| format!("{prefix}{line}\n")).collect()
     };
-    let print = |text: &str| ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e));
     let result = runtime()?.block_on(crate::pipeline::check(&config));
     if args.json {
         print(&format!("{}\n", as_json(&result)))?;
@@ -79,17 +91,57 @@ pub(super) fn check(args: &CheckArgs) -> Result<(), Failure> {
     }
 }
 
-pub(super) fn as_json(result: &Result<Checked, Refused>) -> serde_json::Value {
+fn print(text: &str) -> Result<(), Failure> {
+    ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e))
+}
+
+fn check_file(args: &CheckArgs) -> Result<(), Failure> {
+    let unchecked = file::validate(&args.config).or_else(|failure| reject_file(args, failure))?;
+    let warning = |key| format!("{key} was not checked, because its variable or file is missing here");
+    let warnings = Vec::from_iter(unchecked.iter().map(warning));
+    if args.json {
+        return print(&format!("{}\n", json(None, &[], &warnings, &[])));
+    }
+
+    let lines = String::from_iter(warnings.iter().map(|warning| format!("warning: {}\n", one_line(warning))));
+    print(&format!("{lines}OK: the file is valid. Its tables and columns were not compared with the servers.\n"))
+}
+
+fn reject_file<T>(args: &CheckArgs, failure: Failure) -> Result<T, Failure> {
+    if args.json {
+        print(&format!("{}\n", invalid_file(&failure.message)))?;
+    }
+    Err(failure)
+}
+
+pub(super) fn invalid_file(problems: &str) -> Value {
+    json(Some("invalid_file"), &Vec::from_iter(problems.lines().map(str::to_owned)), &[], &[])
+}
+
+fn json(cause: Option<&str>, problems: &[String], warnings: &[String], targets: &[Value]) -> Value {
     let texts = |texts: &[String]| -> Vec<String> {
         texts.iter().map(|text| with_file(text, file::name().as_deref()).to_string()).collect()
     };
-    let checked = result.as_ref().ok();
     serde_json::json!({
-        "ok": result.is_ok(),
-        "problems": texts(result.as_ref().err().map_or(&[], Refused::problems)),
-        "warnings": texts(checked.map_or(&[], Checked::warnings)),
-        "targets": checked.iter().flat_map(|checked| checked.predictions.all()).collect::<Vec<_>>(),
+        "ok": cause.is_none(),
+        "cause": cause,
+        "problems": texts(problems),
+        "warnings": texts(warnings),
+        "targets": targets,
     })
+}
+
+pub(super) fn as_json(result: &Result<Checked, Refused>) -> Value {
+    match result {
+        Ok(checked) => {
+            let targets = Vec::from_iter(checked.predictions.all().map(|target| serde_json::json!(target)));
+            json(None, &[], checked.warnings(), &targets)
+        }
+        Err(refused) => {
+            let cause = if refused.outages().is_some() { "unreachable" } else { "rejected" };
+            json(Some(cause), refused.problems(), &[], &[])
+        }
+    }
 }
 
 fn above(n: usize, noun: &str) -> String {

@@ -4,8 +4,20 @@ use std::io::{self, BufRead, IsTerminal, Write};
 
 /// Announces what `option` destroys, and names the option to use `instead`. Fails if the user declines.
 pub(super) fn truncation(option: &str, instead: &str, is_confirmed: bool) -> Result<(), String> {
-    let asks = !is_confirmed && io::stdin().is_terminal() && io::stderr().is_terminal();
+    let asks = !is_confirmed && has_terminal();
     announce(option, instead, asks.then(|| io::stdin().lock()), io::stderr())
+}
+
+/// Fails unless the user agrees. A script must do that with an option.
+pub(super) fn erasure() -> Result<(), String> {
+    if !has_terminal() {
+        return Err("nothing was changed. To erase these rows permanently, repeat the command with --yes".to_owned());
+    }
+    ask(io::stdin().lock(), io::stderr())
+}
+
+fn has_terminal() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 fn announce(option: &str, instead: &str, answers: Option<impl BufRead>, mut out: impl Write) -> Result<(), String> {
@@ -15,7 +27,10 @@ fn announce(option: &str, instead: &str, answers: Option<impl BufRead>, mut out:
          dropped partitions. {instead} keeps them."
     )
     .ok();
-    let Some(answers) = answers else { return Ok(()) };
+    answers.map_or(Ok(()), |answers| ask(answers, out))
+}
+
+fn ask(answers: impl BufRead, mut out: impl Write) -> Result<(), String> {
     write!(out, "Continue? [y/N] ").ok();
     match answers.lines().next() {
         Some(Ok(answer)) if matches!(&*answer.trim().to_lowercase(), "y" | "yes") => Ok(()),

@@ -35,6 +35,13 @@ pub(super) fn after_command(mut args: Vec<OsString>) -> Vec<OsString> {
 /// The file that was loaded last, as a shell word.
 static LOADED: Mutex<Option<String>> = Mutex::new(None);
 
+/// The name in the configuration that was loaded last.
+static PIPELINE: Mutex<Option<String>> = Mutex::new(None);
+
+pub(super) fn pipeline() -> Option<String> {
+    lock(&PIPELINE).clone()
+}
+
 /// The configuration file's path, which replaces the placeholder `-c FILE` in suggested commands.
 pub(super) fn name() -> Option<String> {
     lock(&LOADED).clone()
@@ -42,7 +49,7 @@ pub(super) fn name() -> Option<String> {
 
 /// Loads the whole configuration, including the passwords.
 pub(super) fn load(file: &Path) -> Result<Config, Failure> {
-    read(file, Config::load)
+    read(file, Config::load).inspect(|config| *lock(&PIPELINE) = Some(config.name.clone()))
 }
 
 /// Loads only what is needed to reach the running process or the state.
@@ -53,17 +60,18 @@ pub(super) fn locate(file: &Path) -> Result<Locator, Failure> {
 /// The mistakes that would make a start fail. Secrets and files may be available only to the service, so errors in
 /// settings that refer to them do not count.
 pub(super) fn mistakes(file: &Path) -> Vec<String> {
-    let table = std::fs::read_to_string(file).ok().and_then(|text| text.parse().ok()).map(toml::Value::Table);
-    let Err(error) = Config::load(file) else { return Vec::new() };
-    let Some(table) = table else { return Vec::new() };
-    let is_external = |key: &str| {
-        let value = key.split('.').try_fold(&table, |value, name| value.get(name.split('[').next()?));
-        value.is_some_and(|value| {
-            value.to_string().contains("${") || ["_file", "_ca", "_cert", "_key"].iter().any(|end| key.ends_with(end))
-        })
-    };
-    let own = error.problems().iter().filter(|problem| !is_external(&problem.key));
+    let error = Config::load(file).err().and_then(|error| error.without_external().0);
+    let own = error.iter().flat_map(ConfigError::problems).filter(|problem| !problem.key.is_empty());
     own.map(|problem| format!("a start would fail: {}: {}: {}", file.display(), problem.key, problem.message)).collect()
+}
+
+/// Validates a file without its secrets. Returns the keys that could not be checked.
+pub(super) fn validate(file: &Path) -> Result<Vec<String>, Failure> {
+    read(file, |file| match Config::load(file).map_err(ConfigError::without_external) {
+        Ok(_) => Ok(Vec::new()),
+        Err((None, unchecked)) => Ok(unchecked),
+        Err((Some(error), _)) => Err(error),
+    })
 }
 
 /// Loads the file with `load`.

@@ -69,7 +69,13 @@ impl io::Write for JsonLines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         // Escape the path for JSON. It has no control characters, so only backslashes and quotes need escaping.
         let file = file::name().map(|name| name.replace('\\', r"\\").replace('"', "\\\""));
-        io::stderr().write_all(with_file(&String::from_utf8_lossy(line), file.as_deref()).as_bytes())?;
+        let mut text = with_file(&String::from_utf8_lossy(line), file.as_deref()).to_string();
+
+        // A pipeline's name needs no escaping.
+        if let Some(pipeline) = file::pipeline() {
+            text = text.replacen('{', &format!(r#"{{"pipeline":"{pipeline}","#), 1);
+        }
+        io::stderr().write_all(text.as_bytes())?;
         Ok(line.len())
     }
 
@@ -87,15 +93,21 @@ fn on_a_clean_line() -> io::StderrLock<'static> {
     out
 }
 
-/// Logs the fatal error of the process, regardless of `RUST_LOG`.
+/// Logs the fatal error of the process, regardless of `RUST_LOG`. Each of its problems is one line.
 pub(super) fn last(failure: &Failure) -> io::Result<()> {
     if FORMAT.get() != Some(&LogFormat::Json) {
         return failure.write_to(&mut on_a_clean_line());
     }
-    let line = serde_json::json!({
-        "timestamp": humantime::format_rfc3339_micros(SystemTime::now()).to_string(),
-        "level": "ERROR",
-        "fields": { "message": failure.message, "causes": failure.causes, "exit_code": failure.code },
-    });
-    JsonLines.write_all(format!("{line}\n").as_bytes())
+
+    let mut messages = failure.message.lines().peekable();
+    while let Some(message) = messages.next() {
+        let causes = if messages.peek().is_none() { &failure.causes[..] } else { &[] };
+        let line = serde_json::json!({
+            "timestamp": humantime::format_rfc3339_micros(SystemTime::now()).to_string(),
+            "level": "ERROR",
+            "fields": { "message": message, "causes": causes, "exit_code": failure.code },
+        });
+        JsonLines.write_all(format!("{line}\n").as_bytes())?;
+    }
+    Ok(())
 }

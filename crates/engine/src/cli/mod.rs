@@ -4,6 +4,7 @@ mod binlog;
 mod check;
 mod confirm;
 mod control;
+mod erase;
 mod exit;
 mod explain;
 mod file;
@@ -71,7 +72,7 @@ enum Command {
     /// Stop reading from the source until `resume`. Rows that were already read are still loaded
     Pause(pause::PauseArgs),
     /// Continue after `pause`
-    Resume(pause::PauseArgs),
+    Resume(pause::PartArgs),
     /// Change the snapshot speed of a running pipeline. The change lasts until the process exits
     Set(set::SetArgs),
     /// Take a new snapshot of tables. If the pipeline is not running, the next run does it
@@ -84,15 +85,17 @@ enum Command {
     Accept(recovery::AcceptArgs),
     /// Continue after a part of the binlog that is lost, or on a new server, and compare the tables
     Skip(recovery::SkipArgs),
-    /// Stop reporting targets as stale that the configuration has released on purpose
+    /// Stop showing a warning, such as that of a target which the configuration has released on purpose
     Dismiss(recovery::DismissArgs),
     /// Release the Doris tables of a pipeline that no longer exists, so that another pipeline can write to them
     Retire(retire::RetireArgs),
     /// Compare upsert targets with the source, and histories with what was sent, while replication continues
     Verify(verify::VerifyArgs),
+    /// Remove rows that the source no longer has from histories and all other copies, or prune a history
+    Erase(erase::EraseArgs),
     /// Test the Doris features that replication relies on, in scratch tables. Does not need the source
     Selftest(selftest::SelftestArgs),
-    /// Move the state between a directory and an object store
+    /// Describe the state, or move it between a directory and an object store
     #[command(subcommand)]
     State(state::StateCommand),
     /// Print, filter or count binlog events from files or a server
@@ -137,8 +140,10 @@ impl Program {
             Command::Dismiss(args) => recovery::dismiss(&args),
             Command::Retire(args) => retire::retire(&args),
             Command::Verify(args) => verify::verify(&args),
+            Command::Erase(args) => erase::erase(&args),
             Command::Selftest(args) => selftest::selftest(&args),
             Command::State(state::StateCommand::Move(args)) => state::move_state(&args),
+            Command::State(state::StateCommand::Describe(args)) => state::describe(&args),
             Command::Binlog(args) => binlog::binlog(&args),
             Command::Explain(args) => explain::explain(&args),
             Command::Generate { dir } => generate::write(&dir).map_err(|e| Failure::new(FAILED, &e)),

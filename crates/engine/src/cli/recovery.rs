@@ -9,6 +9,7 @@ use crate::cli::control::tell_or_store;
 use crate::cli::file::{default_file, locate};
 use crate::cli::{Failure, print_reply};
 use crate::config::Start;
+use crate::control::dismiss::Dismissal;
 use crate::control::protocol::Request;
 use crate::control::recovery::store_skip;
 use crate::control::retry::Retry;
@@ -58,15 +59,18 @@ pub(super) struct DismissArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     config: PathBuf,
-    /// Stale targets or their source tables, as names or patterns
-    #[arg(required = true, value_name = "DB.TABLE")]
+    /// Tables that the warnings name, as names or patterns, or some words of a warning
+    #[arg(required = true, value_name = "DB.TABLE|WORDS")]
     targets: Vec<String>,
 }
 
 pub(super) fn dismiss(args: &DismissArgs) -> Result<(), Failure> {
     let pipeline = locate(&args.config)?;
-    let request = Request::Dismiss { targets: args.targets.clone() };
-    print_reply(tell_or_store(&pipeline, &request, |store, state| store_dismissal(store, state, &args.targets)))
+    let warnings = super::status::overview(&pipeline).map_err(Failure::refused)?.warnings();
+    let dismissal = Dismissal::of(&args.targets, &warnings);
+
+    let request = Request::Dismiss(dismissal.clone());
+    print_reply(tell_or_store(&pipeline, &request, |store, state| store_dismissal(store, state, &dismissal)))
 }
 
 /// `millstream retry`.

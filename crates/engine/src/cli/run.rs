@@ -183,7 +183,7 @@ fn summary(loaded: &Loaded, targets: Option<usize>) -> String {
 
 fn failure(e: &RunError) -> Failure {
     if let Some(refused) = e.source().and_then(|cause| cause.downcast_ref::<Refused>()) {
-        return Failure::new(REFUSED, refused);
+        return Failure::refused(crate::text::lines(&refused.causes()));
     }
     let code = match e.kind() {
         RunErrorKind::Refused => REFUSED,

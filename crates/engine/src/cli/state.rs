@@ -1,15 +1,19 @@
-//! Implements `millstream state move`, which moves the state between a directory and an object store.
+//! Implements `millstream state`, which describes the state, or moves it between a directory and an object store.
 
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
 use crate::checkpoint::moving::{MoveError, carry};
 use crate::checkpoint::remote::Head;
-use crate::checkpoint::{FileBackend, MetadataKey, Store, StoreError};
+use crate::checkpoint::{Backend, FileBackend, MetadataKey, Store, StoreError};
+use crate::cli::control::{Holder, copy, hold, stored};
 use crate::cli::file::{default_file, locate};
-use crate::cli::{Failure, print_reply};
+use crate::cli::{FAILED, Failure, ignore_closed, print_reply};
 use crate::config::Locator;
+use crate::control::protocol::{Reply, Request};
+use crate::preflight::description;
 use crate::sink::doris::saved::load_log::LoadLog;
 use crate::standby;
 
@@ -17,6 +21,35 @@ use crate::standby;
 pub(super) enum StateCommand {
     /// Move the state from state.dir to state.url, or back. Set both keys and stop the pipeline first
     Move(MoveArgs),
+    /// Print the stored schemas and settings as JSON, without keys, rows or secrets, for `check --against`
+    Describe(DescribeArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct DescribeArgs {
+    /// Configuration file (TOML)
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
+    config: PathBuf,
+}
+
+pub(super) fn describe(args: &DescribeArgs) -> Result<(), Failure> {
+    let values = stored_values(&locate(&args.config)?).map_err(Failure::refused)?;
+    ignore_closed(writeln!(io::stdout().lock(), "{:#}", description::describe(values)))
+        .map_err(|e| Failure::new(FAILED, &e))
+}
+
+fn stored_values(pipeline: &Locator) -> Result<Vec<(String, String)>, String> {
+    fn of(pipeline: &Locator, store: &Store<impl Backend>) -> Result<Vec<(String, String)>, String> {
+        stored(pipeline, store)?;
+        store.values().map_err(|e| e.to_string())
+    }
+
+    match hold(pipeline, &Request::State)? {
+        Holder::Engine(Reply::State(values)) => Ok(values),
+        Holder::Engine(other) => Err(other.into_error()),
+        Holder::Nobody(store) => of(pipeline, &store),
+        Holder::Remote(head) => of(pipeline, &copy(&head)?.0),
+    }
 }
 
 #[derive(Debug, Args)]
@@ -76,8 +109,7 @@ fn transfer(pipeline: &Locator, back: bool) -> Result<String, String> {
             .map_err(told);
         }
         let beside = || {
-            let failed =
-                |e: std::io::Error| StoreError::Io { path: local.clone(), action: "written", source: e.into() };
+            let failed = |e: io::Error| StoreError::Io { path: local.clone(), action: "written", source: e.into() };
             crate::verify::files::forget(&dir).map_err(failed)?;
             loads.download_all()
         };

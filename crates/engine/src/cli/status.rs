@@ -80,7 +80,7 @@ fn read(pipeline: &Locator, args: &StatusArgs) -> Result<Overview, String> {
 }
 
 /// The status from the running process, or else from the stored state.
-fn overview(pipeline: &Locator) -> Result<Overview, String> {
+pub(super) fn overview(pipeline: &Locator) -> Result<Overview, String> {
     match hold(pipeline, &Request::Overview)? {
         Holder::Engine(Reply::Overview(overview)) => Ok(*overview),
         Holder::Engine(other) => Err(other.into_error()),

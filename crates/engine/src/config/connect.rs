@@ -88,7 +88,8 @@ impl Config {
     /// A connection setting is invalid.
     pub(crate) fn doris_client(&self) -> Result<Option<DorisClient>, SinkError> {
         let Sink::Doris(doris) = &self.sink else { return Ok(None) };
-        self.doris_client_with(doris, doris.client_options()).map(Some)
+        let client = self.doris_client_with(doris, doris.client_options())?;
+        Ok(Some(client.with_idle_sessions(&doris.idle_sessions)))
     }
 
     /// Creates a Doris client with custom options, such as other addresses or timeouts.

@@ -7,6 +7,10 @@ use std::path::{Path, PathBuf};
 /// The maximum number of problems listed in one error message.
 const SHOWN: usize = 50;
 
+/// What a message says of a variable or a file that the configuration refers to.
+pub(super) const UNSET: &str = "is not set";
+pub(super) const UNREADABLE: &str = "cannot be read:";
+
 /// All problems found in a configuration. Each one is shown with its file, its key and how to fix it.
 #[derive(Debug)]
 pub struct ConfigError(Box<Inner>);
@@ -27,6 +31,15 @@ pub(crate) struct Problem {
     pub(crate) message: String,
 }
 
+impl Problem {
+    /// Whether a variable or another file is missing, which only the pipeline's service may have.
+    fn is_external(&self) -> bool {
+        let text = &self.message;
+        text.starts_with("the environment variable ") && text.ends_with(UNSET)
+            || text.starts_with("the file ") && text.contains(UNREADABLE)
+    }
+}
+
 impl ConfigError {
     pub(crate) fn new(file: &Path, problems: Vec<Problem>) -> Self {
         Self(Box::new(Inner { file: file.to_owned(), problems, source: None }))
@@ -40,6 +53,12 @@ impl ConfigError {
     /// The problems, in the order of the file's sections.
     pub(crate) fn problems(&self) -> &[Problem] {
         &self.0.problems
+    }
+
+    /// Splits off the keys whose variables or files are missing. The error remains if the file itself has a mistake.
+    pub(crate) fn without_external(mut self) -> (Option<Self>, Vec<String>) {
+        let keys = self.0.problems.extract_if(.., |problem| problem.is_external()).map(|problem| problem.key).collect();
+        ((!self.0.problems.is_empty()).then_some(self), keys)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+use crate::config::error::UNSET;
 use crate::config::text_file;
 
 /// Everything but RFC 3986's unreserved characters.
@@ -46,7 +47,7 @@ pub(crate) fn expand(text: &str, context: Context, env: &dyn Fn(&str) -> Option<
 fn value_of(name: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     match name.strip_prefix("file:") {
         Some(path) => text_file::secret(path),
-        None if is_name(name) => env(name).ok_or_else(|| format!("the environment variable {name} is not set")),
+        None if is_name(name) => env(name).ok_or_else(|| format!("the environment variable {name} {UNSET}")),
         // The text in the braces may be part of a password, so the error does not quote it.
         None => Err("\"${…}\" must contain a variable name (ASCII letters, digits, _) or file:PATH; write \"$${\" \
                      for a literal \"${\""

@@ -2,6 +2,7 @@
 //! combinations of keys.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use millstream_doris_sink::Mode;
 use millstream_doris_sink::{Binary, Compression as LoadCompression, GroupCommit};
@@ -32,6 +33,9 @@ use crate::config::{
 };
 
 const DAY: Duration = Duration::from_secs(86_400);
+const MOST_SECTIONS: usize = 20_000;
+/// Each target of a table is compared with all its routes.
+const MOST_OF_A_PATTERN: usize = 2_000;
 /// Budgets below this cannot hold a few packets and buffers.
 pub(crate) const MIN_MEMORY: u64 = 16 << 20;
 
@@ -240,7 +244,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut capture = CaptureRules::read(r, &mut of_sink);
     let sink = sink(of_sink, r, &mut values, pacing, transfer, recovery);
 
-    let route_sections = top.sections(r, "route");
+    let route_sections = limited_sections(r, &mut top, "route");
     let any_route = !route_sections.is_empty();
     let mut taken = Vec::new();
     let mut routes = Vec::new();
@@ -251,7 +255,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut schema = schema(top.section(r, "schema"), r);
     schema.all.cascades = source.cascades;
     let mut tables = Vec::new();
-    for section in top.sections(r, "table") {
+    for section in limited_sections(r, &mut top, "table") {
         let read = table_rule(r, section, is_doris, &mut layouts, &mut shapes, &mut values, &mut capture);
         if let Some((rule, policy)) = read {
             schema.tables.push((rule.pattern.clone(), policy));
@@ -297,6 +301,26 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         shapes,
         layouts,
     }
+}
+
+/// The sections of one kind, or none if there are too many.
+fn limited_sections(r: &mut Reading<'_>, top: &mut Section, key: &'static str) -> Vec<Section> {
+    let sections = top.sections(r, key);
+    let mut by_pattern = BTreeMap::<_, usize>::new();
+    for section in &sections {
+        let count = by_pattern.entry(section.typed("match").or_else(|| section.typed("regex"))).or_default();
+        *count = count.saturating_add(1);
+    }
+
+    if sections.len() <= MOST_SECTIONS && by_pattern.values().all(|count| *count <= MOST_OF_A_PATTERN) {
+        return sections;
+    }
+    let message = format!(
+        "a file can have {MOST_SECTIONS} such sections, and {MOST_OF_A_PATTERN} with the same match. Use wildcards, or \
+         divide the tables among several pipelines"
+    );
+    r.problems.push(key, message);
+    Vec::new()
 }
 
 /// Reads `state.dir`. It has a default only if `state.url` is set.

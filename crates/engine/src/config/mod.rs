@@ -50,7 +50,7 @@ mod template;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod text_file;
+pub(crate) mod text_file;
 pub(crate) mod throttle;
 mod units;
 mod values;
@@ -143,6 +143,8 @@ pub struct Config {
 
     /// With `run --verify`, the ID of the verification pass that ends the run.
     pub(crate) final_verification: Option<u64>,
+    /// With `check --against`: the file that stands in for the state.
+    pub(crate) described_state: Option<PathBuf>,
     /// Warnings about settings that are valid but probably unintended, one sentence each.
     pub(crate) warnings: Vec<String>,
 }

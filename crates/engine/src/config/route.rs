@@ -157,6 +157,20 @@ impl Routes {
         routed
     }
 
+    /// The Doris databases of the routes that name one table in full.
+    pub(crate) fn databases_of_named_tables(
+        &self,
+        is_captured: impl Fn(&str, &str) -> bool,
+        case: NameCase,
+    ) -> impl Iterator<Item = String> {
+        self.list.iter().filter(|route| route.pattern.is_exact()).filter_map(move |route| {
+            let source = QualifiedName::new(route.pattern.database(), route.pattern.table());
+            let applies = is_captured(&source.database, &source.table)
+                && route.pattern.matches(&source.database, &source.table, case);
+            applies.then(|| route.to(&source, case, self.naming.as_deref()).database.to_string())
+        })
+    }
+
     /// Whether Doris is known to distinguish table names that differ only in case.
     pub(crate) fn distinguishes_case(&self) -> bool {
         self.naming.as_ref().is_some_and(|naming| naming.distinguishes_case())
@@ -224,7 +238,10 @@ impl Routes {
                 && work_table(&source.table, &route.to(&original, case, self.naming.as_deref())) == *sink;
         }
 
-        route.pattern.matches(&source.database, &source.table, case) && {
+        // Of the many routes that one table can have, this rules out most without building a name.
+        let may_lead =
+            route.table.literal().is_none_or(|table| table == &*sink.table || sink.table.ends_with(fallback::SUFFIX));
+        may_lead && route.pattern.matches(&source.database, &source.table, case) && {
             let QualifiedName { database, table } = route.to(source, case, self.naming.as_deref());
             self.is_target(source, &QualifiedName::new(&database, &table), sink, case)
         }

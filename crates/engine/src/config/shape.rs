@@ -1,6 +1,8 @@
 //! Reads `filter`, `keep_deleted`, `rename` and `columns` of `[[table]]` and `[[route]]` sections, and finds the
 //! settings that apply to one target.
 
+use std::collections::BTreeSet;
+
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::InvalidDate;
 use millstream_wire::Connection;
@@ -12,6 +14,9 @@ use super::{Config, NameCase, OnInvalidDate, Pattern, Route, Sink, Target, text_
 use crate::expr::{self, Expr, HashKey, Settings};
 use crate::key::collator::Collators;
 use crate::name::QualifiedName;
+
+/// MySQL has the same limit.
+const MOST_COLUMNS: usize = 4096;
 
 /// An expression and the setting that it came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +37,8 @@ pub(crate) struct ShapeSection {
     route: Option<Route>,
     pub(crate) filter: Option<Rule>,
     pub(crate) keep_deleted: Option<Rule>,
+    /// Whether the targets have a column with the time at which each row was loaded.
+    pub(crate) load_time: Option<bool>,
     /// Pairs of source column name and target column name.
     pub(crate) rename: Vec<(String, String)>,
     pub(crate) columns: Vec<(String, Rule)>,
@@ -121,8 +128,15 @@ fn weakness(key: &str) -> Option<&'static str> {
 /// A table of strings whose keys are column names.
 fn by_column(r: &mut Reading<'_>, s: &mut Section, key: &'static str) -> Vec<(String, String)> {
     let entries = s.string_entries(r, key);
-    for (i, (name, _)) in entries.iter().enumerate() {
-        if entries.iter().take(i).any(|(other, _)| other.to_lowercase() == name.to_lowercase()) {
+    if entries.len() > MOST_COLUMNS {
+        r.problems
+            .push(s.key(key), format!("has more than {MOST_COLUMNS} entries, which no table can have as columns"));
+        return Vec::new();
+    }
+
+    let mut seen = BTreeSet::new();
+    for (name, _) in &entries {
+        if !seen.insert(name.to_lowercase()) {
             r.problems.push(s.key(key), format!("lists \"{name}\" twice: column names are not case-sensitive"));
         }
     }
@@ -213,6 +227,10 @@ impl ShapeRules {
             s.elsewhere(r, &["types"], "is only valid with sink.type = \"doris\"");
         }
         let types = if is_route { values::types(r, s) } else { Types::new() };
+        if self.is_jsonl {
+            s.elsewhere(r, &["load_time"], "is only valid with sink.type = \"doris\"");
+        }
+        let load_time = s.boolean(r, "load_time");
         let include = s.columns(r, "include");
         let ends_inheritance = !is_route && s.boolean(r, "inherit") == Some(false);
         let Some(pattern) = pattern.cloned() else { return };
@@ -223,6 +241,7 @@ impl ShapeRules {
             route: route.cloned(),
             filter,
             keep_deleted,
+            load_time,
             rename,
             columns,
             include,
@@ -237,6 +256,7 @@ impl ShapeRules {
         if section.protects()
             || ends_inheritance
             || section.keep_deleted.is_some()
+            || load_time.is_some()
             || !section.rename.is_empty()
             || !section.types.is_empty()
         {
@@ -277,6 +297,10 @@ impl ShapeRules {
 impl Config {
     pub(crate) const fn shapes(&self) -> &ShapeRules {
         &self.shapes
+    }
+
+    pub(crate) fn hash_key(&self) -> Option<&HashKey> {
+        self.shapes().hash_key.as_ref()
     }
 
     /// Says why the hash key can be guessed, if it can and an expression uses it.
@@ -326,6 +350,11 @@ impl Config {
     pub(crate) fn keeps_deleted_in(&self, target: &Target, source: &QualifiedName, case: NameCase) -> bool {
         let sections = self.shape_sections(source, &target.name, case);
         target.mode.has_unique_key() && sections.iter().any(|section| section.keep_deleted.is_some())
+    }
+
+    /// Whether any target has `load_time`.
+    pub(crate) fn has_load_times(&self) -> bool {
+        self.shapes().sections.iter().any(|section| section.load_time == Some(true))
     }
 
     /// The settings that expressions depend on.

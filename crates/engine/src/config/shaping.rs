@@ -21,7 +21,7 @@ use crate::expr;
 /// The keys of `[sink]`, `[[table]]` and `[[route]]` that are stored in the state, as the file has them. The
 /// time zone is stored even if it is the default.
 const SINK_KEYS: [&str; 3] = ["binary", "types", TIMESTAMP_KEYS];
-const SECTION_KEYS: [&str; 10] = [
+const SECTION_KEYS: [&str; 11] = [
     "include",
     "inherit",
     "partition",
@@ -31,6 +31,7 @@ const SECTION_KEYS: [&str; 10] = [
     "rename",
     "filter",
     "keep_deleted",
+    "load_time",
     "columns",
 ];
 const EXPRESSION_KEYS: [&str; 3] = ["filter", "keep_deleted", "columns"];

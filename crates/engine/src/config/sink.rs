@@ -2,7 +2,9 @@
 
 use core::time::Duration;
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use millstream_doris_sink::internal::IdleSessions;
 use millstream_doris_sink::{Binary, Compression, Format, GroupCommit};
 use millstream_wire::Dialer;
 use millstream_wire::internal::TlsLatch;
@@ -91,6 +93,7 @@ pub(crate) struct Doris {
     pub(crate) sql_ssl_mode: SslMode,
     /// As for the source, for the SQL port.
     pub(crate) tls_latch: TlsLatch,
+    pub(crate) idle_sessions: Arc<IdleSessions>,
     /// A PEM file with CA certificates for HTTPS and the SQL port; `None` means the public CAs.
     pub(crate) tls_ca: Option<PathBuf>,
     /// Whether an HTTPS FE may redirect loads, which include the user name and password, to a BE over plain HTTP.

@@ -71,6 +71,11 @@ impl Template {
         })
     }
 
+    /// The name, if it is written in full.
+    pub(super) fn literal(&self) -> Option<&str> {
+        if let [Piece::Literal(name)] = self.0.as_slice() { Some(name) } else { None }
+    }
+
     pub(super) fn has_placeholder(&self) -> bool {
         self.0.iter().any(|piece| matches!(piece, Piece::Placeholder(..)))
     }

@@ -3,15 +3,16 @@
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use crate::config::error::UNREADABLE;
 use crate::config::units::show_size;
 
-/// The size limit of a configuration. 100,000 routes take less than 5 MB, and parsing needs many times the size in memory.
+/// The size limit of a configuration. Parsing needs many times the size in memory.
 pub(super) const CONFIG_LIMIT: u64 = 8 << 20;
 /// The size limit of a secret. Tokens of cloud providers take a few KiB.
 const SECRET_LIMIT: u64 = 64 << 10;
 
 /// Reads at most `limit` bytes of text. The path may be a pipe, so the size cannot be checked in advance.
-pub(super) fn read(path: &Path, limit: u64) -> io::Result<String> {
+pub(crate) fn read(path: &Path, limit: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     let mut file = std::fs::File::open(path)?.take(limit.saturating_add(1));
     file.read_to_end(&mut bytes)?;
@@ -39,7 +40,7 @@ pub(super) fn secret(path: &str) -> Result<String, String> {
 pub(super) fn exact_secret(path: &str) -> Result<String, String> {
     let mut text = read(Path::new(path), SECRET_LIMIT).map_err(|e| {
         let whole = std::path::absolute(path).unwrap_or_else(|_| path.into());
-        format!("the file {whole:?} cannot be read: {e}")
+        format!("the file {whole:?} {UNREADABLE} {e}")
     })?;
     text.truncate(text.trim_end_matches(['\r', '\n']).len());
     Ok(text)

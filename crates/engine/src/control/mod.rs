@@ -27,7 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
 pub use client::ask;
-pub(crate) use observer::{Observer, ProbeRequests};
+pub(crate) use observer::{Observer, ProbeRequests, describe_pause};
 pub(crate) use offline::{
     left_out, store_acceptance, store_dismissal, store_request, store_retry, stored_tables, uncaptured,
 };
@@ -57,7 +57,7 @@ pub(crate) enum Asked {
     Retry(retry::Retry, oneshot::Sender<Result<String, String>>),
     Wait(wait::Wait, oneshot::Sender<wait::WaitReply>),
     Accept(String, oneshot::Sender<Result<String, String>>),
-    Dismiss(Vec<String>, oneshot::Sender<Result<String, String>>),
+    Dismiss(dismiss::Dismissal, oneshot::Sender<Result<String, String>>),
     Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
     State(oneshot::Sender<Result<Vec<(String, String)>, String>>),
 }
@@ -209,8 +209,8 @@ async fn carry_out(request: Request, observer: &Observer) -> Result<Reply, Strin
         Request::State => Reply::State(ask_loop(observer, Asked::State).await??),
         Request::Protected => Reply::Protected(observer.board.protected_tables()),
         Request::LayoutSettings => Reply::Done(observer.board.layout_settings()),
-        Request::Pause(what) => Reply::Done(observer.pause(what, true).await),
-        Request::Resume(what) => Reply::Done(observer.pause(what, false).await),
+        Request::Pause(what) => Reply::Done(observer.pause(|paused| paused.with(what)).await),
+        Request::Resume(what) => Reply::Done(observer.pause(|paused| paused.without(what)).await),
         Request::Set(speed) => Reply::Done(ask_loop(observer, |reply| Asked::Set(speed, reply)).await?),
         Request::Throttle { is_on } => Reply::Done(set_throttle(&observer.board, is_on)),
         Request::Resync(resync) => ask_for_resync(observer, resync, resync::Kind::Plain).await?,
@@ -224,7 +224,7 @@ async fn carry_out(request: Request, observer: &Observer) -> Result<Reply, Strin
         Request::Skip => {
             return Err("the pipeline is running. Stop it first if it cannot read the binlog, and then skip".to_owned());
         }
-        Request::Dismiss { targets } => Reply::Done(ask_loop(observer, |reply| Asked::Dismiss(targets, reply)).await??),
+        Request::Dismiss(what) => Reply::Done(ask_loop(observer, |reply| Asked::Dismiss(what, reply)).await??),
         Request::Verify { request } => Reply::Verify(ask_loop(observer, |reply| Asked::Verify(request, reply)).await?),
     })
 }

@@ -55,25 +55,27 @@ impl Observer {
         timeout(LOOP_TIMEOUT, self.request_refresh()).await.ok();
     }
 
-    /// Pauses or resumes the stream, snapshots or both, as selected by `what`. Returns a description of the resulting
-    /// state.
-    pub(super) async fn pause(&self, what: Paused, paused: bool) -> String {
-        let now = self.board.pause(|now| {
-            now.stream = if what.stream { paused } else { now.stream };
-            now.snapshots = if what.snapshots { paused } else { now.snapshots };
-        });
+    /// Changes what is paused, and returns a description of the result.
+    pub(super) async fn pause(&self, change: impl FnOnce(Paused) -> Paused) -> String {
+        let paused = self.board.pause(change);
         self.refresh().await;
-        let text = match now {
-            Paused { stream: true, .. } => {
-                "the stream and snapshots are paused until `millstream resume` or the next start. Rows that \
-                 were already read are still loaded. The source must keep its binlogs during the pause"
-            }
-            Paused { snapshots: true, .. } => {
-                "snapshots are paused until `millstream resume` or the next start; the stream continues"
-            }
-            _ => "the stream and snapshots are running",
-        };
+
+        let text = describe_pause(paused);
         tracing::info!("{text}");
-        text.to_owned()
+        text
+    }
+}
+
+pub(crate) fn describe_pause(paused: Paused) -> String {
+    let end = paused.end();
+    if paused.stream {
+        format!(
+            "the stream and snapshots are paused until {end}. Rows that were already read are still loaded. The source \
+             must keep its binlogs during the pause"
+        )
+    } else if paused.snapshots {
+        format!("snapshots are paused until {end}; the stream continues")
+    } else {
+        "the stream and snapshots are running".to_owned()
     }
 }

@@ -119,11 +119,11 @@ pub(crate) fn store_acceptance(
 pub(crate) fn store_dismissal(
     store: &mut DynStore<'_>,
     state: &StoredState,
-    targets: &[String],
+    dismissal: &super::dismiss::Dismissal,
 ) -> Result<String, String> {
     let pending = store.pending_changes().map_err(|e| e.to_string())?;
     let topology = stored_topology(state, &pending);
-    super::dismiss::dismiss(store, &topology, targets)
+    super::dismiss::dismiss(store, &topology, dismissal)
 }
 
 /// Builds the table list of the status overview from the stored state.
@@ -150,6 +150,7 @@ pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result
     tables.note_clear_text(&store.metadata::<Vec<_>>(MetadataKey::Exposures)?.unwrap_or_default(), &topology);
     tables.note_hidden(store, &topology)?;
     tables.note_old_forms(store)?;
+    tables.dismissed = store.metadata(MetadataKey::Dismissed)?.unwrap_or_default();
     tables.warnings = crate::status::released::warnings(store, &topology)?;
     let remnants: Remnants = store.metadata(MetadataKey::Remnants)?.unwrap_or_default();
     tables.warnings.extend(remnants.warnings(&topology));
@@ -171,7 +172,8 @@ pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = Table> {
         } else if topology.request(name).is_any() {
             (TableState::Requested, None)
         } else {
-            (TableState::Adding, None)
+            let holder = topology.holder_of(name);
+            (TableState::Adding, holder.map(|holder| format!("it waits until the history of {holder} resumes")))
         };
         status(name, state, reason)
     });

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::control::dismiss::Dismissal;
 use crate::control::retry::Retry;
 use crate::control::wait::{Wait, WaitReply};
 use crate::status::{Overview, Paused};
@@ -59,7 +60,7 @@ pub enum Request {
     #[doc(hidden)]
     Skip,
     #[doc(hidden)]
-    Dismiss { targets: Vec<String> },
+    Dismiss(Dismissal),
     /// A request defined in `verify::protocol`.
     #[doc(hidden)]
     Verify { request: serde_json::Value },
@@ -175,7 +176,7 @@ mod tests {
             (Request::LayoutSettings, r#"{"command":"layoutsettings"}"#),
             (Request::Throttle { is_on: false }, r#"{"command":"throttle","is_on":false}"#),
             (
-                Request::Pause(Paused { stream: false, snapshots: true }),
+                Request::Pause(Paused { snapshots: true, ..Paused::default() }),
                 r#"{"command":"pause","stream":false,"snapshots":true}"#,
             ),
             (

@@ -5,7 +5,7 @@ mod late;
 mod open;
 mod unfinished;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use self::lanes::{Carrier, Lanes};
 use millstream_doris_sink::Mode;
@@ -434,7 +434,8 @@ impl Delivery {
         self.loads.iter().filter(move |(_, load)| load.epoch == Some(epoch))
     }
 
-    /// Returns the targets that have loads in the closed epoch's checkpoint, including postponed loads.
+    /// Returns the targets that have loads in the closed epoch's checkpoint, including postponed loads, but not those
+    /// that it only repeats from the last one.
     ///
     /// The list is returned once, when all loads of the epoch are PRECOMMITTED. Before the next [`step`](Self::step),
     /// the caller can check that these tables can accept the commits, and remove those that cannot with
@@ -454,9 +455,12 @@ impl Delivery {
             return None;
         }
 
+        let repeated = BTreeSet::from_iter(self.recorded_parts().flat_map(|late| &late.loads).copied());
         self.add_late_changes(epoch);
         self.enter(Phase::Gathered);
-        let mut targets: Vec<TargetNo> = self.loads_listed_in(epoch).map(|(id, _)| id.target).collect();
+
+        let new = self.loads_listed_in(epoch).filter(|(id, _)| !repeated.contains(id));
+        let mut targets: Vec<TargetNo> = new.map(|(id, _)| id.target).collect();
         targets.sort_unstable();
         targets.dedup();
         Some(targets)

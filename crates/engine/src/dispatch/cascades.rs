@@ -44,9 +44,8 @@ impl Dispatcher {
         if self.cascades.is_reread(table) && !self.cascades.is_child(table) {
             return;
         }
-        if self.table_index(table).is_none_or(|index| self.witness(index).is_none()) {
-            self.note_missed_cascade(table, Vec::new());
-        }
+        let served = self.table_index(table).map(|index| self.witnessed_histories(index)).unwrap_or_default();
+        self.note_missed_repair(table, served, DoubtCause::Cascades);
     }
 
     /// Has a mirror rebuilt, because a comparison has found a difference.

@@ -14,7 +14,7 @@ use crate::schema::default::ColumnDefault;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::batcher::SnapshotRows;
 use crate::sink::index::{TableIndex, TargetIndex};
-use crate::snapshot::values::{Mismatch, select_values};
+use crate::snapshot::values::{Mismatch, decode, select_values};
 
 /// A chunk with its held changes applied.
 struct Chunk {
@@ -33,6 +33,10 @@ impl SnapshotRows for Chunk {
         &self.schema
     }
 
+    fn scanned_before(&self) -> Option<u64> {
+        None
+    }
+
     #[inline]
     fn selected(&self, row: usize) -> Option<&millstream_wire::Row> {
         if let (_, BufferedRow::Select(row)) = self.rows.get(row)? { Some(row) } else { None }
@@ -40,11 +44,7 @@ impl SnapshotRows for Chunk {
 
     fn decode<'r>(&'r self, row: usize, values: &mut Vec<(usize, ColumnValue<'r>)>) -> Result<(), Mismatch> {
         match self.rows.get(row).map(|(_, row)| row) {
-            Some(BufferedRow::Select(row)) => {
-                for (ordinal, value) in select_values(&self.schema, row).enumerate() {
-                    values.push((ordinal, value?));
-                }
-            }
+            Some(BufferedRow::Select(row)) => decode(&self.schema, row, core::iter::repeat(true), values)?,
             Some(BufferedRow::Stream(row)) => values.extend(row.row().values()),
             Some(row) => {
                 row.check_selected(&self.schema)?;

@@ -2,20 +2,64 @@
 
 use std::sync::Arc;
 
-use millstream_binlog::Position;
-use millstream_doris_sink::{Op, RowMeta};
+use millstream_binlog::{ColumnValue, Position, TableSchema};
 use millstream_wire::Row;
 
 use crate::dispatch::Dispatcher;
-use crate::dispatch::epoch::selected;
 use crate::error::RunError;
 use crate::merge::GroupId;
+use crate::sink::batch::batcher::SnapshotRows;
 use crate::sink::index::TargetIndex;
-use crate::sink::mapping::shaper::now;
+use crate::snapshot::values::{Mismatch, decode};
+
+/// A load can exceed its limit by the rows that are emitted together. They are at most this fraction of it, and this size.
+const PARTS_PER_LOAD: usize = 16;
+const MAX_PART_BYTES: usize = 4 << 20;
+
+/// Consecutive rows of a scan.
+struct Part {
+    schema: Arc<TableSchema>,
+    scanned_before: u64,
+    rows: Vec<Row>,
+    sizes: Vec<usize>,
+}
+
+impl SnapshotRows for Part {
+    fn sizes(&self) -> &[usize] {
+        &self.sizes
+    }
+
+    fn schema(&self) -> &Arc<TableSchema> {
+        &self.schema
+    }
+
+    fn scanned_before(&self) -> Option<u64> {
+        Some(self.scanned_before)
+    }
+
+    fn selected(&self, row: usize) -> Option<&Row> {
+        self.rows.get(row)
+    }
+
+    fn decode<'r>(&'r self, row: usize, values: &mut Vec<(usize, ColumnValue<'r>)>) -> Result<(), Mismatch> {
+        self.rows.get(row).map_or(Ok(()), |row| decode(&self.schema, row, core::iter::repeat(true), values))
+    }
+}
+
+/// Takes at least one row, and more while they have at most `limit` bytes.
+fn take_rows(rows: &mut std::vec::IntoIter<Row>, limit: usize) -> Vec<Row> {
+    let mut bytes = 0_usize;
+    let fitting = rows.as_slice().iter().take_while(|row| {
+        bytes = bytes.saturating_add(row.packet().len());
+        bytes <= limit
+    });
+    let count = fitting.count().max(1);
+    rows.take(count).collect()
+}
 
 impl Dispatcher {
     /// Emits rows of the scan taken at `hw`, between transactions. A scan may span any number of epochs.
-    pub(crate) fn emit_scan_rows(&mut self, id: GroupId, rows: &[Row], hw: &Position) -> Result<(), RunError> {
+    pub(crate) fn emit_scan_rows(&mut self, id: GroupId, rows: Vec<Row>, hw: &Position) -> Result<(), RunError> {
         self.drain_encoders()?;
         self.note_progress(id);
 
@@ -25,9 +69,9 @@ impl Dispatcher {
         };
 
         let schema = Arc::clone(&captured.schema);
-        let before = captured.snapshot_rows;
+        let mut scanned_before = captured.snapshot_rows;
         let count = u64::try_from(rows.len()).unwrap_or(u64::MAX);
-        captured.snapshot_rows = before.saturating_add(count);
+        captured.snapshot_rows = scanned_before.saturating_add(count);
         self.report.snapshot_rows = self.report.snapshot_rows.saturating_add(count);
 
         for target in &targets {
@@ -36,39 +80,31 @@ impl Dispatcher {
             }
         }
 
-        let time = now();
-        for (number, row) in (before..).zip(rows) {
-            let meta = RowMeta {
-                seq: self.outputs.next_snapshot_seq()?,
-                op: Op::Read,
-                gtid: None,
-                file: &hw.file,
-                pos: hw.offset,
-                row: u32::try_from(number).unwrap_or(u32::MAX),
-                ts_micros: Some(time),
-            };
+        let mut unsent = rows.into_iter();
+        while unsent.len() > 0 {
+            let limit = targets.iter().map(|target| self.part_bytes(*target)).fold(MAX_PART_BYTES, usize::min);
+            let rows = take_rows(&mut unsent, limit);
+            let count = u32::try_from(rows.len()).unwrap_or(u32::MAX);
+            let sizes = rows.iter().map(|row| row.packet().len()).collect();
+            let part = Arc::new(Part { schema: Arc::clone(&schema), scanned_before, rows, sizes });
+            let first_seq = self.outputs.next_scan_seqs(count)?;
+            scanned_before = scanned_before.saturating_add(count.into());
 
-            for target in &targets {
-                self.outputs.accept(*target, 1);
-                if self.outputs.defers_scan_rows(*target) {
-                    self.outputs.defer(*target, &meta, row.packet().len(), || None, || Some(selected(&schema, row)))?;
-                    continue;
-                }
-
-                self.outputs.emit_sized(
-                    *target,
-                    &meta,
-                    row.packet().len(),
-                    || None,
-                    || Some(selected(&schema, row)),
-                )?;
+            for (target, part) in targets.iter().zip(core::iter::repeat_n(part, targets.len())) {
+                self.outputs.emit_chunk(*target, part, hw, first_seq)?;
                 self.outputs.mark_snapshot_rows(*target);
-                if self.outputs.batch_bytes(*target) >= self.outputs.load_limit(*target) {
+                if self.outputs.is_full(*target) {
                     self.seal_load(*target)?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// The size of the rows that a target can get at once. A limit that Doris has shown must be kept exactly.
+    fn part_bytes(&self, target: TargetIndex) -> usize {
+        let is_limited = self.outputs.target(target).is_some_and(|t| t.throttle.is_limited());
+        if is_limited { 0 } else { self.outputs.load_limit(target) / PARTS_PER_LOAD }
     }
 
     /// Makes tables live whose scan is fully emitted and whose scan position the stream has reached. Their deferred changes are emitted

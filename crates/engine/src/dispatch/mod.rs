@@ -4,7 +4,6 @@
 mod accessors;
 mod activity;
 mod bulk;
-mod cascaded_histories;
 mod cascades;
 mod catch_up;
 mod chunk_size;
@@ -17,6 +16,7 @@ mod pacing;
 mod parking;
 mod partial_rows;
 mod prefetch;
+mod witness;
 
 mod missed;
 mod rollback;
@@ -53,7 +53,7 @@ use transaction::{GtidText, Names};
 pub(crate) use xa::Xa;
 
 use crate::config::{NameCase, TableRules};
-use crate::delivery::{Delivery, SourceKind, TargetOffset, TxnId};
+use crate::delivery::{Delivery, SourceKind, TargetNo, TargetOffset, TxnId};
 use crate::error::RunError;
 use crate::key::collator::Collators;
 use crate::key::weight_cache::Weights;
@@ -218,6 +218,8 @@ pub(crate) struct Dispatcher {
     topology: Topology,
     /// Table events that the driver has not applied yet. The stream waits for them.
     events: VecDeque<TableEvent>,
+    /// The epoch in which each history has got its last [correction](witness).
+    corrected: BTreeMap<TargetNo, u64>,
     tables: Slab<TableIndex, Captured>,
     names: Names,
     /// The table of each group.
@@ -288,6 +290,7 @@ impl Dispatcher {
             inflater: None,
             topology,
             events: VecDeque::new(),
+            corrected: BTreeMap::new(),
             tables: Slab::default(),
             names: Names { tables: HashMap::new(), case },
             next_group: GroupId(0),

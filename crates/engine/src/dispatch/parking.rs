@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Dispatcher;
+use super::statements::PendingStatement;
 use crate::checkpoint::parking::Floor;
 use crate::delivery::{EpochRecord, SourceOffset, TargetNo, TargetOffset};
 use crate::dispatch::cursor::CursorId;
@@ -322,10 +323,11 @@ impl Dispatcher {
         held.into_iter().flat_map(|held| &held.tables).filter_map(|changed| self.table_index(&changed.name))
     }
 
-    /// Whether a cursor's pending statement waits for a shadow table, which cannot catch up meanwhile.
-    pub(crate) fn statement_awaits_shadow(&self, id: CursorId) -> bool {
+    /// Whether a cursor's pending statement waits for a shadow table or a history, which cannot catch up meanwhile.
+    pub(crate) fn statement_waits_in_vain(&self, id: CursorId) -> bool {
         let exists = id == CursorId::Main || self.other.is_some();
-        exists && self.cursor_of(id).0.statements.held.as_ref().is_some_and(|held| self.awaits_shadow(&held.tables))
+        let waits = |held: &PendingStatement| self.awaits_shadow(&held.tables) || self.awaits_history(&held.tables);
+        exists && self.cursor_of(id).0.statements.held.as_ref().is_some_and(waits)
     }
 
     /// The tables about which the main or the catch-up cursor waits for the catalog. Once they are parked, the main

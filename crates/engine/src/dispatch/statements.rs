@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use millstream_binlog::event::{FormatDescription, Query, TwoPhaseAlter};
 
 use crate::checkpoint::parking::Departed;
-use crate::config::{Changes, NameCase};
+use crate::config::{Changes, Drops, NameCase};
 use crate::delivery::TargetNo;
 use crate::delivery::{TargetOffset, TxnId};
 use crate::dispatch::{Dispatcher, Transaction};
@@ -140,7 +140,7 @@ impl PendingStatement {
 pub(crate) struct ChangedTable {
     pub(crate) name: QualifiedName,
     pub(crate) reason: String,
-    /// Whether the table no longer exists in the source. If so, its targets miss no changes.
+    /// Whether no table has its name afterwards. If so, its targets miss no changes.
     pub(crate) gone: bool,
     /// Its new name, if it was renamed.
     pub(crate) renamed: Option<QualifiedName>,
@@ -159,6 +159,22 @@ pub(crate) struct ChangedTable {
 }
 
 impl ChangedTable {
+    /// A table that keeps its name through the statement with this `text`.
+    pub(crate) fn new(name: QualifiedName, text: &str, follow: Follow) -> Self {
+        Self {
+            name,
+            reason: text.to_owned(),
+            gone: false,
+            renamed: None,
+            is_swapped: false,
+            shadow: None,
+            follow,
+            what: String::new(),
+            statement: text.to_owned(),
+            partitions: None,
+        }
+    }
+
     /// What the statement does to a table that it drops, renames or replaces.
     pub(crate) fn departure(&self) -> Departed {
         let name = self.renamed.clone();
@@ -204,6 +220,10 @@ impl ddl::Tables for ByName<'_> {
 
     fn is_empty(&self, table: &QualifiedName) -> bool {
         self.dispatcher.is_known_empty(table)
+    }
+
+    fn follows_drop(&self, known: Known<'_>) -> bool {
+        self.dispatcher.topology.schema_policy(&known.name()).drops == Drops::Follow
     }
 
     fn certainty(&self, known: Known<'_>) -> Certainty {
@@ -304,6 +324,8 @@ impl Dispatcher {
                 query.status.sql_mode().unwrap_or(0),
                 self.cursor.at.position(),
             );
+        } else {
+            self.notice_copy(statement, &database);
         }
         self.notice_empty_tables(statement, &database, effect.emptied.as_ref());
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
@@ -335,7 +357,7 @@ impl Dispatcher {
         for table in &mut tables {
             table.renamed =
                 renamed(statement, &database, &table.name, self.names.case).filter(|new| *new != table.name);
-            table.is_swapped = is_given(statement, &database, &table.name, self.names.case);
+            table.is_swapped = statement.gives_name(&database, &table.name, self.names.case);
             table.shadow = shadow.clone().filter(|_| table.is_swapped).map(Box::new);
         }
         // A shadow table offers its rows first.
@@ -505,17 +527,12 @@ impl Dispatcher {
                 follow => follow,
             };
             let reason = format!("{}: {text:?}", harm.what);
+            let gone = harm.gone || is_given_up;
             tables.push(ChangedTable {
-                name: self.qualified_name(table)?,
                 reason,
-                gone: harm.gone || is_given_up,
-                renamed: None,
-                is_swapped: false,
-                shadow: None,
-                follow,
+                gone,
                 what: harm.what,
-                statement: text.to_owned(),
-                partitions: None,
+                ..ChangedTable::new(self.qualified_name(table)?, text, follow)
             });
         }
 
@@ -537,20 +554,7 @@ impl Dispatcher {
     fn with_defaults(&self, evolution: Box<Evolution>, text: &str) -> Option<ChangedTable> {
         let table = self.names.find(&evolution.schema.database, &evolution.schema.table);
         let table = table.filter(|table| !self.has_passed(*table))?;
-        let reason = text.to_owned();
-        let statement = text.to_owned();
-        Some(ChangedTable {
-            name: self.qualified_name(table).ok()?,
-            reason,
-            gone: false,
-            renamed: None,
-            is_swapped: false,
-            shadow: None,
-            follow: Follow::Evolve(evolution),
-            what: String::new(),
-            statement,
-            partitions: None,
-        })
+        Some(ChangedTable::new(self.qualified_name(table).ok()?, text, Follow::Evolve(evolution)))
     }
 
     /// Holds the statement until everything before it is committed. If `tables` is empty, continues at once.
@@ -755,16 +759,6 @@ fn renamed(statement: &Statement, database: &str, table: &QualifiedName, case: N
         }
     }
     Some(now)
-}
-
-/// Whether a statement ends by giving this name to a table.
-fn is_given(statement: &Statement, database: &str, table: &QualifiedName, case: NameCase) -> bool {
-    let is_it = |name: &TableName| {
-        let name = name.in_database(database);
-        case.same(&name.database, &table.database) && case.same(&name.table, &table.table)
-    };
-    let last = statement.renames().into_iter().rfind(|(from, to)| is_it(from) || is_it(to));
-    last.is_some_and(|(_, to)| is_it(to))
 }
 
 /// The statement that a server logs for a MEMORY table emptied by a restart.

@@ -41,7 +41,7 @@ impl Context<'_, '_> {
     pub(super) fn text_of(&mut self, value: Value, node: &Node) -> Result<Span, Fault> {
         let span = match (value, node.ty) {
             (Value::Text(span), Type::Bytes) => self.append(|out| {
-                span.range().for_each(|at| strings::push_hex(out, out.get(at).copied().unwrap_or_default()));
+                span.range().for_each(|at| out.extend(strings::hex(out.get(at).copied().unwrap_or_default())));
             }),
             (Value::Text(span), _) => span,
             (Value::Number(number), Type::Number { scale, .. }) if number.scale == scale => {

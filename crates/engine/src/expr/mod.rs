@@ -11,6 +11,7 @@ mod check;
 mod collate;
 mod compare;
 mod compose;
+pub(crate) mod condition;
 mod corrected;
 mod date_format;
 mod dates;

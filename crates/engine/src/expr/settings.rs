@@ -19,6 +19,11 @@ impl HashKey {
         Self(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, secret)))
     }
 
+    /// The result of `hash(text)`.
+    pub(crate) fn hash(&self, text: &str) -> String {
+        hex::encode(hmac::sign(&self.0, text.as_bytes()))
+    }
+
     /// Identifies the key without revealing it. The hashed input is not valid UTF-8, so no column value has the same
     /// hash.
     pub(crate) fn fingerprint(&self) -> String {

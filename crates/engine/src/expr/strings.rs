@@ -99,9 +99,10 @@ fn matches(
     }
 }
 
-pub(super) fn push_hex(out: &mut Vec<u8>, byte: u8) {
+#[inline]
+pub(super) fn hex(byte: u8) -> [u8; 2] {
     let digit = |half: u8| half.wrapping_add(if half < 10 { b'0' } else { b'a' - 10 });
-    out.extend([digit(byte >> 4), digit(byte & 15)]);
+    [digit(byte >> 4), digit(byte & 15)]
 }
 
 /// Compares two texts in a collation, or else by bytes.

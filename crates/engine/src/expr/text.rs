@@ -103,7 +103,7 @@ impl Context<'_, '_> {
             _ => self.text_of(value, of)?,
         };
         let hex = |digest: &[u8], this: &mut Self| {
-            Ok(Value::Text(this.append(|out| digest.iter().for_each(|byte| strings::push_hex(out, *byte)))))
+            Ok(Value::Text(this.append(|out| out.extend(digest.iter().flat_map(|byte| strings::hex(*byte))))))
         };
         match func {
             Func::Md5 => hex(&Md5::digest(input.of(self.text)), self),

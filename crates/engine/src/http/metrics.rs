@@ -110,6 +110,7 @@ fn process(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
         "state",
         states.map(|s| (s.name(), (s == of.state).into())),
     )?;
+    out.gauge("pause_end_time_seconds", "Unix time at which a `pause --for` ends.", of.paused.until.map(|at| at.0))?;
     out.gauge(
         "state_disk_free_bytes",
         "Free space on the state directory's file system.",

@@ -14,7 +14,7 @@
  *   lag_seconds: ?number, backlog_bytes: ?number, last_commit: ?string, log_retention_seconds: ?number, snapshot: ?Snapshot,
  *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, health: string, findings: Finding[],
  *   verification?: {targets: number, equal: number}, tables: Table[], events: RecentEvent[]}} Status
- * @typedef {{at: string, kind: string, table: ?string, text: string}} RecentEvent
+ * @typedef {{at: string, kind: string, table: ?string, text: string, other_tables?: string[]}} RecentEvent
  * @typedef {{kind: string, label: string, text: string, fix: ?string, count: number}} Finding
  * @typedef {{title: string, reason: string, fix: ?string, tone?: string}} Card
  * @typedef {{time: number, lag_seconds: ?number, changes: number, snapshot_rows: number, loads: number}} Sample
@@ -340,10 +340,10 @@ function drawTables() {
 }
 
 /** @param {RecentEvent} event */
-function eventRow({ at, kind, table, text }) {
+function eventRow({ at, kind, table, text, other_tables: others }) {
   const time = element("time", "dim", at.replace("T", " ").replace("Z", " UTC"));
   const badge = element("span", `badge ${EVENT_TONES[kind] ?? "busy"}`, kind.replace("_", " "));
-  const subject = table === null ? [] : [element("strong", "", table), ": "];
+  const subject = table === null ? [] : [element("strong", "", table), others ? ` and ${others.length} more: ` : ": "];
   return element("li", "", time, badge, element("p", "", ...subject, ...withCommands(text)));
 }
 

@@ -1,5 +1,7 @@
 //! Formats key values as SQL literals that need no escaping, using digits or hexadecimal.
 
+use millstream_binlog::Charset;
+use millstream_binlog::sql::hex_literal;
 use millstream_binlog::value::{write_inet4, write_inet6, write_uuid};
 
 use crate::key::KeyValue;
@@ -19,10 +21,10 @@ pub(crate) fn literal(value: &KeyValue) -> String {
         KeyValue::Uuid(v) => quoted(|out| write_uuid(*v, out)),
         KeyValue::Inet4(v) => quoted(|out| write_inet4(*v, out)),
         KeyValue::Inet6(v) => quoted(|out| write_inet6(*v, out)),
-        KeyValue::Bytes(bytes) => format!("X'{}'", hex::encode(bytes)),
+        KeyValue::Bytes(bytes) => hex_literal(bytes, Charset::Binary),
         // With a character set introducer such as `_utf8mb4`, the literal is compared in the column's collation instead
         // of the session's.
-        KeyValue::Text { bytes, charset } => format!("_{charset} X'{}'", hex::encode(bytes)),
+        KeyValue::Text { bytes, charset } => hex_literal(bytes, *charset),
     }
 }
 
@@ -35,7 +37,7 @@ fn quoted(write: impl FnOnce(&mut Vec<u8>)) -> String {
 
 #[cfg(test)]
 mod tests {
-    use millstream_binlog::{Charset, Date, Timestamp};
+    use millstream_binlog::{Date, Timestamp};
 
     use super::*;
 

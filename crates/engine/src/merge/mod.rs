@@ -249,6 +249,16 @@ impl<R> Merge<R> {
         self.position.as_ref()
     }
 
+    /// The ID of the next chunk that is opened.
+    pub(crate) const fn next_chunk(&self) -> ChunkId {
+        ChunkId(self.next_chunk)
+    }
+
+    /// Whether a chunk of the table that was opened before `later` has yet to enter the output.
+    pub(crate) fn has_chunk_before(&self, table: GroupId, later: ChunkId) -> bool {
+        self.chunks.range(..later).any(|(_, chunk)| chunk.table == table)
+    }
+
     /// A table's ranges.
     #[must_use]
     pub fn ranges(&self, table: GroupId) -> Option<&RangeSet> {

@@ -26,6 +26,7 @@ pub use crate::preflight::{Checked, Refused};
 use crate::reason::StopReason;
 use process::ending;
 use process::events;
+use process::pause;
 use process::progress;
 use process::session;
 use process::signals;
@@ -298,6 +299,8 @@ async fn attempts(
     carried.hosts.is_patient = options.connect_limit(config).is_none();
     carried.hosts.has_end_offset = matches!(options.until, Some(Until::Position(_)));
     carried.total.guarantee = config.guarantee();
+    // The start reports a state that cannot be used.
+    pause::restore(store, &session.board, options.connect_limit(config).is_some()).ok();
 
     // The transaction that cannot be replicated, and why.
     let mut barrier: Option<(TxnId, RunError)> = None;
@@ -344,7 +347,7 @@ async fn attempts(
         }
 
         if *stop.borrow() {
-            return Err(error.cut_short());
+            return stop_instead_of_restart(error, store, &session.board).map(|()| carried.total);
         }
 
         if let Some(index) = error.better_host() {
@@ -358,18 +361,27 @@ async fn attempts(
         }
         session.restarts_after(error.to_string());
         carried.total.restarts = carried.total.restarts.saturating_add(1);
-        let pause = backoff.next(&mut fastrand::Rng::new());
+        let delay = backoff.next(&mut fastrand::Rng::new());
         session.board.interrupted((&carried.total).into());
-        report_retry(&session.board, &error, pause);
+        report_retry(&session.board, &error, delay);
         // The next attempt reports a state that cannot be written.
-        events::save(store, &session.board).ok();
+        events::save(store, &session.board).and_then(|()| pause::save(store, &session.board)).ok();
 
         let mut stop = stop.clone();
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            _ = stop.changed() => return Err(error.cut_short()),
+            () = tokio::time::sleep(delay) => {}
+            _ = stop.changed() => return stop_instead_of_restart(error, store, &session.board).map(|()| carried.total),
         }
     }
+}
+
+/// Ends a run that is told to stop before it has restarted after `error`.
+fn stop_instead_of_restart(error: RunError, store: &mut DynStore<'_>, board: &Board) -> Result<(), RunError> {
+    if !error.is_planned_restart() {
+        return Err(error.cut_short());
+    }
+    ending::remember_clean_stop(store, board);
+    Ok(())
 }
 
 /// Opens the state. `millstream status` and `resync` lock it briefly while the pipeline is stopped.

@@ -131,7 +131,10 @@ impl Arrival<'_> {
                     suspects.entry(column).or_insert(cause);
                 }
                 copy_of = copy_of.or_else(|| original.filtered.clone());
-                copied.extend(original.hidden.keys());
+                // The filter of a predecessor says nothing about its columns.
+                if !predecessor.is_some_and(|it| original.is_like(&name, &it.columns, self.has_gap)) {
+                    copied.extend(original.hidden.keys());
+                }
             }
         }
 

@@ -1,5 +1,7 @@
 //! Decides what happens to the Doris table of a target.
 
+use std::borrow::Cow;
+
 use millstream_doris_sink::Mode;
 use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::internal::{Cluster, FoundTable, Partitions, Shard, TableLayout};
@@ -165,10 +167,15 @@ impl Target<'_> {
     }
 
     /// Returns the table's spec with `further_keys` added to this target's key.
-    pub(crate) fn with_key(&self, further_keys: &[String]) -> Result<TableSpec, RunError> {
+    pub(crate) fn with_key(&self, further_keys: &[String]) -> Result<Cow<'_, TableSpec>, RunError> {
+        // A new spec binds the settings of all the table's targets.
+        if self.notes.targets.get(self.sink).adopted_key == further_keys {
+            return Ok(Cow::Borrowed(self.spec));
+        }
+
         let mut notes = self.notes.clone();
         notes.adopt_key(self.sink, further_keys.to_vec());
-        TableSpec::new(self.config, self.spec.case, self.spec.stored(), &notes)
+        TableSpec::new(self.config, self.spec.case, self.spec.stored(), &notes).map(Cow::Owned)
     }
 
     fn plan(&self) -> Result<TargetTable, RunError> {

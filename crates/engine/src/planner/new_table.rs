@@ -77,6 +77,7 @@ pub(crate) fn predict(
         {
             return None;
         }
+        FirstDefinition::Awaited(_) => return None,
         FirstDefinition::Copied(table) => described((**table).clone(), Inputs::new()),
     };
 
@@ -124,7 +125,7 @@ pub(crate) fn beginnings(
     let former = match &new.rows {
         EarlierRows::None => return Ok(routes.iter().map(|(route, _)| (route.clone(), Begins::Empty)).collect()),
         EarlierRows::InDoris(former) => Some(former),
-        EarlierRows::InSource | EarlierRows::Awaited(_) => None,
+        EarlierRows::InSource | EarlierRows::OfShard | EarlierRows::Awaited(_) => None,
     };
 
     let mut unused = Vec::from_iter(new.former_targets());

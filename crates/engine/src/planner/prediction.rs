@@ -240,7 +240,12 @@ impl Trace {
             );
         };
         let Some(why) = destination.quarantine() else {
-            let (action, phrase) = self.served(plan, name, no, destination);
+            let (action, phrase) = match (self.served(plan, name, no, destination), topology.restatement_cause(no)) {
+                ((Action::Unchanged, _), Some(cause)) => {
+                    fate(Action::ReadAgain, format!("gets a truncate marker and a snapshot after {}", cause.text()))
+                }
+                (served, _) => served,
+            };
             let parked = topology.parking(name).map(|_| "is delayed, and catches up from the binlog".to_owned());
             return (action, parked.into_iter().chain(phrase).reduce(|a, b| format!("{a}; it {b}")));
         };

@@ -189,7 +189,7 @@ pub(super) fn form(
             Origin::Computed { formula, replaces } => (replaces.as_ref().map(|(_, name)| name), computed(formula)),
             Origin::DeletedAt => (None, zoned(true)),
             Origin::Fold(_) => (None, zoned(true)),
-            Origin::RowId => (None, Recipe::default()),
+            Origin::RowId | Origin::LoadedAt => (None, Recipe::default()),
         };
 
         // The substitute for a zero date is no instant.

@@ -97,6 +97,11 @@ impl Siblings {
         let sections = config.shapes().of_table(&QualifiedName::of(schema), case);
         for name in sections.iter().flat_map(|section| &section.columns).map(|(name, _)| name).filter(lacks) {
             let (holders, known) = self.holders(name, |sibling| sibling.shaped.knows(name));
+            // Without another shard, what an earlier table with this name has left is all that is known.
+            if holders.is_empty() {
+                continue;
+            }
+
             let histories: Vec<&ColumnHistory> = holders.iter().map(|holder| &holder.shaped).collect();
             notes.shaped.inherit(name, &histories, &known, schema);
         }

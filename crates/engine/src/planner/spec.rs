@@ -335,7 +335,6 @@ pub(crate) fn by_name(tables: &[TableSpec]) -> HashMap<QualifiedName, usize> {
 pub(crate) fn follow_configuration(config: &Config, case: NameCase, table: &QualifiedName, notes: &mut TableNotes) {
     let rules = &config.table_rules;
     let policy = rules.schema(&table.database, &table.table, case);
-    notes.judge_histories(policy, |sink| rules.has_stand_in(&config.routes, table, sink, case));
     if policy.reloads == config::Reloads::Replace {
         notes.reload_tables.clear();
     }

@@ -4,7 +4,6 @@
 //! The decision is made when a column first appears, and is stored as [`ColumnDefault::Omitted`].
 
 use millstream_binlog::TableSchema;
-use millstream_wire::{Flavor, ServerVersion};
 
 use crate::checkpoint::StoredTable;
 use crate::config::{Config, NameCase};
@@ -13,17 +12,8 @@ use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, has_column_name};
 use crate::schema::shape::ColumnHistory;
 
-/// From this version on, MariaDB logs updated and deleted rows without their generated columns, virtual and stored,
-/// regardless of `binlog_row_image`. (10.11 logs them, 11.8 does not; the versions between are untested.)
-const OMITTED_SINCE: (u16, u16, u16) = (11, 0, 0);
-
-/// Whether this server omits generated columns from row events.
-pub(crate) fn applies_to(version: ServerVersion) -> bool {
-    version.is_at_least(Flavor::MariaDb, OMITTED_SINCE)
-}
-
 /// The generated columns with unreliable values in the binlog that are not in the key, and that no setting names: each
-/// with its ordinal. `omits_generated` is the result of [`applies_to`].
+/// with its ordinal. `omits_generated` is the result of [`hidden::omits_generated`].
 pub(crate) fn unused(
     config: &Config,
     case: NameCase,

@@ -13,6 +13,9 @@ use crate::schema::catalog::Catalog;
 use crate::sink::doris::claims::{Claimant, History, Wanted, obstacles};
 use crate::source::{SourceServer, liveness};
 
+const WITHOUT_STATE: &str = "a pipeline with the same name and source is running with another state, and owns the \
+    targets. To predict an edit, run `check` where that state is. To validate only the file, add --offline";
+
 /// Returns the source tables that are rejected because another pipeline owns one of their targets.
 pub(super) async fn check(
     config: &Config,
@@ -45,7 +48,11 @@ pub(super) async fn check(
             if let Err(e) = liveness::require_ended(SourceServer::any(&config.source.connect_options()), pipeline).await
                 && e.reason() == Some(StopReason::Claimed)
             {
-                found.problems.push(e.to_string());
+                found.problems.push(if found.is_check {
+                    StopReason::Claimed.marked(WITHOUT_STATE)
+                } else {
+                    e.to_string()
+                });
                 return wanted.iter().map(|wanted| wanted.source.clone()).collect();
             }
         }

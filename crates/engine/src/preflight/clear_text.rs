@@ -53,7 +53,7 @@ impl Loaded {
             }
             Origin::Computed { formula, replaces: Some((_, name)) } => self.masked.push((name, formula.key)),
             Origin::Computed { formula, replaces: None } => self.added.push((column, *formula)),
-            Origin::DeletedAt | Origin::RowId | Origin::Fold(_) => {}
+            Origin::DeletedAt | Origin::LoadedAt | Origin::RowId | Origin::Fold(_) => {}
         }
     }
 }

@@ -7,8 +7,8 @@ use super::{Findings, generated, login};
 use crate::config::{Address, Config};
 use crate::connect::connect_pipelined;
 use crate::error::chain;
-use crate::planner::unlogged;
 use crate::schema::catalog::Catalog;
+use crate::schema::hidden;
 use crate::source::peer::Peer;
 use crate::source::upstream::{Role, Upstream};
 
@@ -29,7 +29,7 @@ pub(super) async fn check(
     let result = match connect_pipelined(&config.source.connect_options_to(address)).await {
         Ok(mut connection) => {
             let result = Box::pin(examine(config, source, address, &mut connection, found)).await;
-            if let Some(catalog) = logged.filter(|_| unlogged::applies_to(connection.version())) {
+            if let Some(catalog) = logged.filter(|_| hidden::omits_generated(connection.version())) {
                 generated::check_upgrade(config, catalog, address, found);
             }
             connection.close().await;

@@ -11,6 +11,9 @@ use crate::schema::lock_wait;
 use crate::schema::storage::{self, Storage};
 use crate::snapshot::sql::quoted;
 
+/// How many locked tables the warning names.
+const LONGEST_WAITS: usize = 3;
+
 /// Warns about tables that need a full table scan. Briefly tests the lock on those that are new to the pipeline.
 pub(crate) async fn inspect(
     connection: &mut Connection,
@@ -57,14 +60,21 @@ pub(crate) async fn inspect(
         if !needs_read_lock {
             names.push(format!("{database}.{name}"));
         } else if let Some(storage) = Storage::read(connection, database, name).await? {
-            waits.push(format!("{database}.{name} {}", storage.expected_wait()));
+            waits.push((storage.seconds(), format!("{database}.{name} {}", storage.expected_wait())));
         }
     }
     if !waits.is_empty() {
+        waits.sort_by_key(|(seconds, _)| core::cmp::Reverse(*seconds));
+        let tables = waits.len();
+        let mut named = Vec::from_iter(waits.into_iter().take(LONGEST_WAITS).map(|(_, wait)| wait)).join(", ");
+        if tables > LONGEST_WAITS {
+            named = format!("{named}. These are the longest waits of {tables} tables");
+        }
+
         found.warnings.push(format!(
-        "tables without transactions are locked for reading during each snapshot and each `verify`. Estimated time that their \
-         writers wait: {}", crate::text::some_of(&waits)
-    ));
+            "tables without transactions are locked for reading during each snapshot and each `verify`. Estimated time \
+             that their writers wait: {named}"
+        ));
     }
     if let Some(first) = names.first() {
         let tables = match names.len() {

@@ -71,7 +71,8 @@ fn target_databases(config: &Config, case: NameCase) -> BTreeSet<String> {
     // The text of a pattern stands for a table that matches it and no narrower pattern.
     let mut tables = BTreeSet::new();
     for pattern in open_patterns(config) {
-        let routes = config.routes.list.iter().map(|route| &route.pattern).filter(|it| !it.is_regex());
+        let routes =
+            config.routes.list.iter().map(|route| &route.pattern).filter(|it| !it.is_regex() && !it.is_exact());
         for route in routes.chain([pattern]) {
             tables.extend(
                 [route, pattern]
@@ -82,7 +83,8 @@ fn target_databases(config: &Config, case: NameCase) -> BTreeSet<String> {
     }
     tables.retain(|(database, table)| config.source.tables.captures(database, table, case));
 
-    let mut databases = BTreeSet::new();
+    let is_captured = |database: &str, table: &str| config.source.tables.captures(database, table, case);
+    let mut databases = BTreeSet::from_iter(config.routes.databases_of_named_tables(is_captured, case));
     for (database, table) in tables {
         let routed = config.routes.targets_named(database, table, case, None);
         let targets = routed.into_iter().zip(config.routes.targets(database, table, case));

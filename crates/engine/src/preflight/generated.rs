@@ -91,10 +91,18 @@ fn needed_warning(
 
     let schema = &table.schema;
     let name = QualifiedName::of(schema);
+    let shaped = found.notes.get(&name).map(|notes| notes.shaped.clone()).unwrap_or_default();
+    let omits_generated = true;
+    let unused = unlogged::unused(config, case, schema, &table.defaults, &shaped, omits_generated);
+    let is_used = |column: &str, default: &ColumnDefault| {
+        is_needed(column, default) && unused.iter().all(|(_, name)| name != column)
+    };
+    let are_used = replicated(config, case, table, is_used).is_some();
+
     Some(format!(
         "{name} has generated columns that the binlog omits for an UPDATE or DELETE. {}. Remove them from keys and \
          expressions, and exclude them: [[table]] match = \"{name}\", exclude = [{names}]",
-        consequence(config, table, &found.targets_of(config, schema, case))
+        consequence(config, table, &found.targets_of(config, schema, case), are_used)
     ))
 }
 
@@ -135,10 +143,17 @@ fn replicated(
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-/// What happens to the `targets` of a table when a change lacks a column that they have.
-fn consequence(config: &Config, table: &CatalogTable, targets: &[Target]) -> String {
+/// What happens to the `targets` of a table when a change lacks a column that they have. A column that `is_used` by the key
+/// or a setting cannot leave them.
+fn consequence(config: &Config, table: &CatalogTable, targets: &[Target], is_used: bool) -> String {
     let Sink::Doris(doris) = &config.sink else { return "The first such change stops the run".to_owned() };
-    if let Some(target) = targets.iter().find(|target| doris.is_atomic(&target.name.database)) {
+    let atomic = targets.iter().find(|target| doris.is_atomic(&target.name.database));
+    let has_history = targets.iter().any(|target| target.mode.is_history());
+    if !is_used && (atomic.is_some() || has_history || table.needs_full_scan) {
+        return "Its targets therefore lose them, as if the source had dropped them".to_owned();
+    }
+
+    if let Some(target) = atomic {
         return format!("Such a change stops the run, because the database {} is atomic", target.name.database);
     }
 

@@ -9,8 +9,8 @@ use super::{Findings, failover, login};
 use crate::config::{Address, Config};
 use crate::connect::prepare_pipelined;
 use crate::error::chain;
-use crate::planner::unlogged;
 use crate::schema::catalog::Catalog;
+use crate::schema::hidden;
 use crate::source::failover::Hosts;
 use crate::source::other_hosts::compare;
 use crate::source::peer::Peer;
@@ -50,7 +50,7 @@ async fn check_failovers(
         return;
     }
 
-    let logged = catalog.filter(|_| !unlogged::applies_to(connection.version()));
+    let logged = catalog.filter(|_| !hidden::omits_generated(connection.version()));
     match Peer::read(connection).await {
         Ok(source) => {
             for address in others {

@@ -9,6 +9,7 @@ mod claims;
 mod clear_text;
 mod co_owners;
 mod collations;
+pub(crate) mod description;
 mod effects;
 mod encodings;
 mod environment;

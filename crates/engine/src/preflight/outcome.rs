@@ -1,11 +1,15 @@
 //! The result of the checks: a report, or the problems that prevent a run.
 
 use core::fmt;
+use std::collections::BTreeMap;
 
 use crate::checkpoint::Defaults;
 use crate::planner::prediction::Predictions;
 use crate::status::Side;
 use crate::text::{lines, one_line};
+
+/// Up to this many problems with the same cause are each logged.
+const FEW_PROBLEMS: usize = 3;
 
 /// The result of a successful check. Its `Display` output describes what a run will do.
 #[derive(Clone, Debug)]
@@ -98,6 +102,30 @@ impl Refused {
             .then_some(&self.outages)
     }
 
+    /// One line for each cause. Many problems that differ only in their names and numbers have the same one.
+    pub(crate) fn causes(&self) -> Vec<String> {
+        let is_name = |word: &&str| {
+            word.trim_end_matches(['.', ':']).contains(|c: char| c.is_ascii_digit() || "._\"`".contains(c))
+        };
+        let cause = |problem: &str| String::from_iter(problem.split(' ').filter(|word| !is_name(word)));
+        let mut counts = BTreeMap::<_, usize>::new();
+        for problem in &self.problems {
+            counts.entry(cause(problem)).and_modify(|it| *it = it.saturating_add(1)).or_insert(1);
+        }
+
+        let line = |problem: &String| match *counts.get(&cause(problem))? {
+            ..=FEW_PROBLEMS => Some(problem.clone()),
+            count => {
+                counts.remove(&cause(problem));
+                Some(format!(
+                    "{problem} (and {} more like this; `millstream check -c FILE` lists them)",
+                    count.saturating_sub(1)
+                ))
+            }
+        };
+        self.problems.iter().filter_map(line).collect()
+    }
+
     /// The problems, one message each.
     #[must_use]
     pub fn problems(&self) -> &[String] {
@@ -112,3 +140,18 @@ impl fmt::Display for Refused {
 }
 
 impl core::error::Error for Refused {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_problems_with_one_cause_are_one_line() {
+        let owned = (0..60).map(|n| format!("t_{n}.orders belongs to pipeline \"prod\""));
+        let problems = owned.chain(["shop.a has no key", "shop.b has no key"].map(str::to_owned)).collect();
+        let causes = Refused { problems, ..Refused::by(String::new()) }.causes();
+
+        assert!(causes[0].starts_with("t_0.orders belongs to pipeline \"prod\" (and 59 more like this"), "{causes:?}");
+        assert_eq!(causes[1..], ["shop.a has no key", "shop.b has no key"]);
+    }
+}

@@ -1,5 +1,8 @@
 //! The plan for one target, which the checks compare with Doris.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::Mode;
 use millstream_doris_sink::TargetTable;
@@ -11,12 +14,12 @@ use crate::config::Config;
 use crate::name::QualifiedName;
 use crate::planner::prediction::Action;
 use crate::planner::{TableSpec, released};
-use crate::schema::catalog::Catalog;
+use crate::schema::catalog::{Catalog, CatalogTable};
 
 /// A target table and its source table.
 pub(super) struct Planned<'c> {
     pub(super) schema: &'c TableSchema,
-    pub(super) spec: TableSpec,
+    pub(super) spec: Arc<TableSpec>,
     pub(super) notes: TableNotes,
     pub(super) mode: Mode,
     pub(super) target: TargetTable,
@@ -26,15 +29,33 @@ pub(super) struct Planned<'c> {
 }
 
 impl<'c> Planned<'c> {
+    /// Plans the targets for which that is possible.
+    pub(super) fn all(config: &Config, catalog: &'c Catalog, plans: &[Plan], found: &mut Findings) -> Vec<Self> {
+        let mut specs = BTreeMap::new();
+        let mut plan_one = |plan: &Plan| {
+            let table = catalog.tables.get(plan.table).filter(|table| table.key_codec(&catalog.collations).is_ok())?;
+            let spec = specs.entry(plan.table).or_insert_with(|| {
+                let notes = found.notes_of(&QualifiedName::of(&table.schema));
+                TableSpec::new(config, catalog.case, table.clone().into(), &notes).ok().map(Arc::new)
+            });
+            Self::of(config, catalog, (table, spec.clone()?), plan, found)
+        };
+        plans.iter().filter_map(&mut plan_one).collect()
+    }
+
     /// Plans a target, or returns `None` if that is impossible. The problem is then added to `found`, here or by
     /// another check.
-    pub(super) fn of(config: &Config, catalog: &'c Catalog, plan: &Plan, found: &mut Findings) -> Option<Self> {
-        let table = catalog.tables.get(plan.table).filter(|table| table.key_codec(&catalog.collations).is_ok())?;
+    fn of(
+        config: &Config,
+        catalog: &Catalog,
+        (table, spec): (&'c CatalogTable, Arc<TableSpec>),
+        plan: &Plan,
+        found: &mut Findings,
+    ) -> Option<Self> {
         let source = QualifiedName::of(&table.schema);
         let sink = &plan.target.name;
         let mode = plan.target.mode;
         let notes = found.notes_of(&source);
-        let spec = TableSpec::new(config, catalog.case, table.clone().into(), &notes).ok()?;
         spec.unpartitioned(sink).ok()?;
         let mapping = match spec.mapping(sink, mode) {
             Ok(mapping) => mapping,

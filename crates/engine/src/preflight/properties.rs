@@ -4,13 +4,14 @@ use millstream_doris_sink::internal::TableLayout;
 
 use super::Findings;
 
-/// The properties of Doris 2.1 to 4.0 that a user may set.
+/// The properties of Doris 2.1 to 4.1 that a user may set.
 #[rustfmt::skip]
 const KNOWN: &[&str] = &[
     "auto_analyze_policy", "bloom_filter_columns", "bloom_filter_fpp", "colocate_with", "compaction_policy", "compression",
     "disable_auto_compaction", "enable_mow_light_delete", "enable_single_replica_compaction",
     "enable_unique_key_skip_bitmap_column", "estimate_partition_size", "file_cache_ttl_seconds", "group_commit_data_bytes",
-    "group_commit_interval_ms", "in_memory", "inverted_index_storage_format", "is_being_synced", "min_load_replica_num",
+    "group_commit_interval_ms", "group_commit_mode", "vertical_compaction_num_columns_per_group",
+    "in_memory", "inverted_index_storage_format", "is_being_synced", "min_load_replica_num",
     "partition.retention_count", "replication_allocation", "replication_num", "row_store_columns", "row_store_page_size",
     "short_key", "skip_write_index_on_load", "storage_cooldown_time", "storage_dict_page_size", "storage_format",
     "storage_medium", "storage_page_size", "storage_policy", "storage_vault_name", "store_row_column", "tde_algorithm",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use millstream_doris_sink::internal::replies::Backend;
 use millstream_doris_sink::internal::{Partitions, Replication, TableLayout, quote_name};
 use millstream_doris_sink::{DorisClient, SinkError, TargetTable};
 
@@ -16,6 +17,23 @@ pub(super) async fn check<'t>(
     targets: &[(&'t TargetTable, &TableLayout)],
     found: &mut Findings,
 ) -> Result<Defaults<'t>, SinkError> {
+    if client.catalog().cluster().await?.is_cloud() {
+        return Ok(allocations(client, targets, found).await?.0);
+    }
+
+    let (allocated, backends) =
+        tokio::join!(Box::pin(allocations(client, targets, found)), Box::pin(client.catalog().registered_backends()));
+    let (defaults, most) = allocated?;
+    enough_backends(&backends?, most, found);
+    Ok(defaults)
+}
+
+/// The default of each database, and the most replicas that any table needs.
+async fn allocations<'t>(
+    client: &DorisClient,
+    targets: &[(&'t TargetTable, &TableLayout)],
+    found: &mut Findings,
+) -> Result<(Defaults<'t>, u16), SinkError> {
     let mut databases: BTreeMap<&str, BTreeMap<String, Option<Replication>>> = BTreeMap::new();
     for (target, layout) in targets {
         let tables = databases.entry(&target.database).or_default();
@@ -35,14 +53,10 @@ pub(super) async fn check<'t>(
         }
         defaults.insert(database, default);
     }
-    if !client.catalog().cluster().await?.is_cloud() {
-        enough_backends(client, most, found).await?;
-    }
-    Ok(defaults)
+    Ok((defaults, most))
 }
 
-async fn enough_backends(client: &DorisClient, replicas: u16, found: &mut Findings) -> Result<(), SinkError> {
-    let backends = client.catalog().registered_backends().await?;
+fn enough_backends(backends: &[Backend], replicas: u16, found: &mut Findings) {
     let registered = backends.len();
     let alive = backends.iter().filter(|backend| backend.alive).count();
     if usize::from(replicas) > registered {
@@ -58,7 +72,6 @@ async fn enough_backends(client: &DorisClient, replicas: u16, found: &mut Findin
              until enough BEs are back"
         ));
     }
-    Ok(())
 }
 
 /// Warnings for the targets and `ms_` tables that have fewer replicas than a new table would get. `targets` maps each

@@ -222,6 +222,7 @@ fn describe(shape: &Shape, target: &Target, plan: Option<&TargetTable>, lines: &
             }
             Origin::Computed { formula, replaces: None } => format!("{}, new", formula.canonical),
             Origin::DeletedAt => "when the source deleted the row".to_owned(),
+            Origin::LoadedAt => "when the row was loaded, in UTC".to_owned(),
             Origin::Fold(_) => "whether the local time has occurred before".to_owned(),
             Origin::RowId => "the number of the row".to_owned(),
         };

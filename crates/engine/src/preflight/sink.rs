@@ -52,8 +52,7 @@ pub(crate) async fn doris(
     plans: &[Plan],
     found: &mut Findings,
 ) {
-    let specify = |plan| Planned::of(config, catalog?, plan, found);
-    let targets: Vec<Planned<'_>> = plans.iter().filter_map(specify).collect();
+    let targets = catalog.map(|catalog| Planned::all(config, catalog, plans, found)).unwrap_or_default();
     if let Some(catalog) = catalog {
         let all: Vec<_> = targets.iter().map(|t| (QualifiedName::of(t.schema), &t.target)).collect();
         partitions::unused(config, catalog, &all, found);
@@ -198,12 +197,19 @@ async fn check_cluster(
     let database = targets.first().map(|it| &*it.target.database);
     let probed = async {
         let probe = client.checks().probe(database, &mut KnownPath::default()).await?;
-        let cluster = client.catalog().cluster().await?;
-        let chooses_labels = config.defaults_to_labels(cluster) && !found.keeps_two_phase;
+        let named = Cluster::of(probe.version.as_deref().unwrap_or_default());
+        let chooses_labels = config.defaults_to_labels(named) && !found.keeps_two_phase;
         let delivery = if chooses_labels { Delivery::Label } else { doris.delivery };
-        if let (Delivery::ExactlyOnce, Some(database)) = (delivery, database) {
-            client.checks().probe_commits(database).await?;
-        }
+
+        let commits = async {
+            match (delivery, database) {
+                (Delivery::ExactlyOnce, Some(database)) => client.checks().probe_commits(database).await,
+                _ => Ok(()),
+            }
+        };
+        let (cluster, commits) = tokio::join!(Box::pin(client.catalog().cluster()), Box::pin(commits));
+        let cluster = cluster?;
+        commits?;
         Ok::<_, SinkError>((probe, cluster, delivery))
     };
     let (probe, cluster, delivery) = match probed.await {
@@ -240,10 +246,6 @@ async fn check_cluster(
     if delivery != doris.delivery {
         found.lines.push("         \"label\" is the default in compute-storage decoupled mode".to_owned());
         found.warnings.extend(config.remote_state().map(|_| REMOTE_LABELS.to_owned()));
-    }
-    let has_mirrors = targets.iter().any(|it| it.mode.has_unique_key() && it.schema.key.is_empty());
-    if has_mirrors && delivery == Delivery::ExactlyOnce {
-        found.warnings.extend(config.remote_state().map(|_| format!("mirrors always use labels, and {REMOTE_LABELS}")));
     }
     found.warnings.extend(probe.warnings);
     if cluster.is_cloud() && found.is_check {
@@ -345,7 +347,13 @@ fn ddl(replicas: &replicas::Defaults<'_>, cluster: Cluster, targets: &[Planned<'
         let MergedTable { definition, layout, .. } = MergedTable::of(shards.iter().map(|it| (&it.target, &it.layout)))?;
         Some(layout.replicated(replicas.get(&*definition.database)?).create_sql(&definition, cluster))
     }));
-    if !statements.iter().all(|statement| statement.is_ascii()) {
+
+    let is_odd = |name: &String| name.contains(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let has_odd_name =
+        |it: &Planned<'_>| is_odd(&it.target.table) || it.target.columns.iter().any(|it| is_odd(&it.name));
+    let allows_odd_names = cluster.release().is_some_and(|release| release >= (4, 0, 0));
+    if !statements.iter().all(|statement| statement.is_ascii()) || allows_odd_names && targets.iter().any(has_odd_name)
+    {
         statements.insert(0, "SET enable_unicode_name_support = true".to_owned());
     }
     statements

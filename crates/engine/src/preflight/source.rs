@@ -11,11 +11,11 @@ use crate::config::{Address, Changes, Config, Sink, SnapshotMode};
 use crate::delivery::SourceKind;
 use crate::error::chain;
 use crate::name::QualifiedName;
-use crate::planner::unlogged;
 use crate::schema::account::Account;
 use crate::schema::annotations;
 use crate::schema::catalog::{self, Catalog};
 use crate::schema::exact::is_locked;
+use crate::schema::hidden;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
 use crate::source;
@@ -82,7 +82,7 @@ pub(super) async fn examine(
     privileges::check(connection, config, address, &mut facts, &account, logs, found).await?;
 
     let Some(mut catalog) = read_catalog(config, connection, found).await else { return Ok(None) };
-    Box::pin(generated::check(config, &mut catalog, found, unlogged::applies_to(facts.number()))).await;
+    Box::pin(generated::check(config, &mut catalog, found, hidden::omits_generated(facts.number()))).await;
     full_scan::open_memory_tables(connection, &catalog).await?;
     replication::check(connection, &config.source, &catalog, &account, found).await?;
     let to_try = found.to_try(&catalog);

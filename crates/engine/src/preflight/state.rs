@@ -7,10 +7,11 @@ use std::time::Duration;
 use crate::checkpoint::remote::{Head, RACES};
 use crate::checkpoint::{Backend as _, FileBackend, MemoryBackend, Store, StoreError};
 use crate::config::remote::RemoteState;
-use crate::config::{Config, Locator};
+use crate::config::{Config, Locator, text_file};
 use crate::control::ask;
 use crate::control::protocol::{Reply, Request};
 use crate::name::QualifiedName;
+use crate::preflight::description;
 use crate::preflight::{Findings, files};
 use crate::standby;
 use crate::status::{Overview, TableState};
@@ -19,6 +20,7 @@ use crate::status::{Overview, TableState};
 /// process acquires it before opening its control socket.
 const TRIES: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(100);
+const DESCRIPTION_LIMIT: u64 = 1 << 30;
 
 /// Who holds the state's lock.
 enum Holder {
@@ -33,6 +35,12 @@ enum Holder {
 
 /// Returns the findings from the stored state, and a copy of it if one is available.
 pub(super) async fn inspect(config: &Config) -> (Findings, Option<Store<MemoryBackend>>) {
+    if let Some(file) = &config.described_state {
+        return described(config, file).unwrap_or_else(|why| {
+            let problem = format!("{}: {why}. Create it with `millstream state describe`", file.display());
+            (Findings { problems: vec![problem], running: true, ..Findings::default() }, None)
+        });
+    }
     if let Some(remote) = config.remote_state().cloned() {
         let config = config.clone();
         let looked = standby::blocking(move || in_store(&config, &remote)).await.and_then(|looked| Ok(looked?));
@@ -55,6 +63,24 @@ pub(super) async fn inspect(config: &Config) -> (Findings, Option<Store<MemoryBa
         Ok(Holder::Engine(overview, seen)) => (Findings { seen, ..in_use(config, &dir, overview.as_deref()) }, None),
         Err(problem) => (Findings { problems: vec![problem], ..Findings::default() }, None),
     }
+}
+
+/// The pipeline counts as running, since it may have moved on after it was described.
+fn described(config: &Config, file: &Path) -> Result<(Findings, Option<Store<MemoryBackend>>), String> {
+    let text = text_file::read(file, DESCRIPTION_LIMIT).map_err(|e| format!("cannot be read: {e}"))?;
+    let store =
+        description::read(serde_json::from_str(&text).map_err(|e| e.to_string())?).map_err(|e| e.to_string())?;
+    let state = store.read().ok().flatten().ok_or("it does not describe a state that this version can read")?;
+    if state.name != config.name {
+        return Err(format!(
+            "it describes the pipeline {:?}, but the configured name is {:?}",
+            state.name, config.name
+        ));
+    }
+
+    let mut found = Findings { running: true, ..Findings::of(config, &store) };
+    found.lines.push(format!("state    as {} describes it", file.display()));
+    Ok((found, Some(store)))
 }
 
 fn in_store(config: &Config, remote: &RemoteState) -> Result<(Findings, Option<Store<MemoryBackend>>), StoreError> {

@@ -208,8 +208,8 @@ async fn review_definition(
         && found.row_image.as_deref().is_some_and(|i| !matches!(i, "" | "FULL"))
     {
         remarks.problem = Some(format!(
-            "the Doris table {database}.{table} uses CLUSTER BY and does not accept partial updates, but the source \
-             does not log full row images. Recreate the table without CLUSTER BY, or change the source: {}",
+            "the Doris table {database}.{table} uses CLUSTER BY or ORDER BY and does not accept partial updates, but the source \
+             does not log full row images. Recreate the table without that clause, or change the source: {}",
             found.full_images
         ));
     }

@@ -4,6 +4,7 @@
 
 use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 use millstream_wire::{Connection, ResultSet};
+use millstream_wire::{Flavor, ServerVersion};
 
 use crate::config::{NameCase, TableRules};
 use crate::name::QualifiedName;
@@ -11,6 +12,15 @@ use crate::schema::default::ColumnDefault;
 use crate::schema::details::{TableDetails, TrailingColumns};
 use crate::schema::ident::quoted;
 use crate::schema::lock_wait;
+
+/// From this version on, MariaDB logs updated and deleted rows without their generated columns, virtual and stored,
+/// regardless of `binlog_row_image`. (10.11 logs them, 11.8 does not; the versions between are untested.)
+const OMITTED_SINCE: (u16, u16, u16) = (11, 0, 0);
+
+/// Whether this server omits generated columns from row events.
+pub(crate) fn omits_generated(version: ServerVersion) -> bool {
+    version.is_at_least(Flavor::MariaDb, OMITTED_SINCE)
+}
 
 /// The ordinals of the columns that are not replicated to any target, in ascending order.
 ///

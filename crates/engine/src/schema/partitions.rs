@@ -112,10 +112,15 @@ impl Partitions {
         };
 
         if !is_included {
-            self.scheme = self.scheme.take().and_then(|scheme| scheme.after(change));
+            self.scheme = Scheme::defined_by(change).or_else(|| self.scheme.take()?.after(change));
             self.at.get_or_insert_with(|| after.clone()).union(after);
         }
         removed
+    }
+
+    /// The scheme at a position that the table has reached, unless it includes later statements.
+    pub(crate) fn scheme_at(&self, position: &SourceOffset) -> Option<&Scheme> {
+        self.scheme.as_ref().filter(|_| self.at.as_ref().is_none_or(|at| position.is_superset(at)))
     }
 
     /// Forgets the scheme, which may have changed unseen.
@@ -133,6 +138,11 @@ impl Partitions {
 }
 
 impl Scheme {
+    pub(crate) fn defined_by(change: &PartitionChange) -> Option<Self> {
+        let PartitionChange::Defines { method, expression, new } = change else { return None };
+        Some(Self::new(method, expression, new.clone()))
+    }
+
     fn position(&self, name: &str) -> Option<usize> {
         self.partitions.iter().position(|partition| partition.name == name)
     }
@@ -180,7 +190,7 @@ impl Scheme {
     /// `None` if the statement does not fit the scheme.
     fn after(mut self, change: &PartitionChange) -> Option<Self> {
         match change {
-            PartitionChange::Unknown => return None,
+            PartitionChange::Unknown | PartitionChange::Defines { .. } => return None,
             PartitionChange::Empties(_) | PartitionChange::EmptiesAll => {}
             // The server adds these partitions without a statement.
             _ if self.method == Method::SystemTime => {}

@@ -186,14 +186,20 @@ async fn triggers(connection: &mut Connection, name: &QualifiedName) -> Result<O
         return Ok(Some((0..found.len()).filter_map(|row| found.text(row, "body")).map(str::to_owned).collect()));
     }
     // Either there are no triggers, or the user cannot see them.
+    let may = connection.query_all(&trigger_privilege(name)).await?;
+    Ok((!may.is_empty()).then(Vec::new))
+}
+
+/// A query that has a row if the account has the TRIGGER privilege for the table, other than through a role.
+pub(crate) fn trigger_privilege(name: &QualifiedName) -> String {
+    let database = text_literal(&name.database);
+    let table = text_literal(&name.table);
     let may = format!("PRIVILEGE_TYPE = 'TRIGGER' AND GRANTEE = {GRANTEE}");
-    let statement = format!(
+    format!(
         "SELECT 1 AS x FROM information_schema.USER_PRIVILEGES WHERE {may} UNION \
          SELECT 1 FROM information_schema.SCHEMA_PRIVILEGES WHERE {may} AND {database} LIKE TABLE_SCHEMA UNION \
          SELECT 1 FROM information_schema.TABLE_PRIVILEGES WHERE {may} AND TABLE_SCHEMA = {database} AND TABLE_NAME = {table}"
-    );
-    let may = connection.query_all(&statement).await?;
-    Ok((!may.is_empty()).then(Vec::new))
+    )
 }
 
 /// The child tables of cascading foreign keys. Older MySQL versions and MariaDB hide foreign keys from a read-only

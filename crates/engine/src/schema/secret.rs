@@ -20,6 +20,20 @@ pub(crate) fn without_passwords(sql: &[u8]) -> Cow<'_, [u8]> {
     without_secrets(tokens.clone(), Scope::of(tokens))
 }
 
+/// Like [`without_passwords`], but without any literal or comment.
+pub(crate) fn without_literals(sql: &[u8]) -> Vec<u8> {
+    // Where a string ends after these bytes depends on the SQL mode and the character set.
+    let valid = sql.utf8_chunks().next().map_or(&[][..], |chunk| chunk.valid().as_bytes());
+    let escape = memchr::memchr_iter(b'\\', valid).find(|at| matches!(valid.get(*at..), Some([_, b'\'' | b'"', ..])));
+    let certain = escape.and_then(|at| valid.get(..at)).unwrap_or(valid);
+
+    let mut shown = Tokens::new(certain, 0, true).without_literals(usize::MAX);
+    if certain.len() < sql.len() {
+        shown.extend_from_slice(b" ...");
+    }
+    shown
+}
+
 /// The types whose numbers in parentheses are sizes.
 const SIZED_TYPES: [&str; 16] = [
     "CHAR",
@@ -78,6 +92,14 @@ pub(crate) fn without_values(statement: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_session_makes_a_literal_visible() {
+        let shown = |sql: &[u8]| String::from_utf8(without_literals(sql)).unwrap();
+        assert_eq!(shown(b"INSERT /* pw */ INTO t SET a = SHA2('p\\nw', 256)"), "INSERT INTO t SET a = SHA2(?, ?)");
+        assert_eq!(shown(br"INSERT INTO t VALUES ('a\', 'pw', '')"), "INSERT INTO t VALUES (? ...");
+        assert_eq!(shown(b"INSERT INTO `\x81\x60` VALUES ('pw', '`')"), "INSERT INTO ? ...");
+    }
 
     #[test]
     fn only_the_sizes_of_types_keep_their_values() {

@@ -75,6 +75,8 @@ pub(crate) enum Origin {
     Computed { formula: Box<Formula>, replaces: Option<(usize, String)> },
     /// The deletion time for `keep_deleted` ([`DELETED_AT`]).
     DeletedAt,
+    /// The time at which the row is encoded, for `load_time` ([`LOADED_AT`](millstream_doris_sink::internal::LOADED_AT)).
+    LoadedAt,
     /// The key of a mirror whose source has none ([`ROW_ID`](millstream_doris_sink::internal::ROW_ID)).
     RowId,
     /// A key column that tells apart the two instants of a repeated local time, for the TIMESTAMP with this ordinal. It
@@ -88,7 +90,7 @@ impl Origin {
         match self {
             Self::Source(ordinal, _) | Self::Fold(ordinal) => core::slice::from_ref(ordinal),
             Self::Computed { formula, .. } => formula.program.inputs(),
-            Self::DeletedAt | Self::RowId => &[],
+            Self::DeletedAt | Self::LoadedAt | Self::RowId => &[],
         }
     }
 
@@ -96,7 +98,7 @@ impl Origin {
     pub(crate) const fn source_ordinal(&self) -> Option<usize> {
         match self {
             Self::Source(at, _) | Self::Computed { replaces: Some((at, _)), .. } => Some(*at),
-            Self::Computed { .. } | Self::DeletedAt | Self::RowId | Self::Fold(_) => None,
+            Self::Computed { .. } | Self::DeletedAt | Self::LoadedAt | Self::RowId | Self::Fold(_) => None,
         }
     }
 
@@ -104,7 +106,7 @@ impl Origin {
     pub(crate) fn source_name(&self) -> Option<&str> {
         match self {
             Self::Source(_, name) | Self::Computed { replaces: Some((_, name)), .. } => Some(name),
-            Self::Computed { .. } | Self::DeletedAt | Self::RowId | Self::Fold(_) => None,
+            Self::Computed { .. } | Self::DeletedAt | Self::LoadedAt | Self::RowId | Self::Fold(_) => None,
         }
     }
 
@@ -113,7 +115,7 @@ impl Origin {
         match self {
             Self::Source(..) | Self::Fold(_) => false,
             Self::Computed { formula, .. } => formula.program.reads_change_time(),
-            Self::DeletedAt | Self::RowId => true,
+            Self::DeletedAt | Self::LoadedAt | Self::RowId => true,
         }
     }
 }
@@ -176,6 +178,12 @@ impl Shape {
         shape.schema.key = moved(&self.schema.key);
         shape.extra_key = moved(&self.extra_key);
         shape
+    }
+
+    /// Whether the target lacks the values of a source column that a filter could read.
+    pub(crate) fn hides_values(&self) -> bool {
+        let is_mask = |origin: &Origin| matches!(origin, Origin::Computed { replaces: Some(_), .. });
+        !self.omitted.is_empty() || self.origins.iter().any(is_mask)
     }
 
     /// Whether the target is the mirror of a table without a key.

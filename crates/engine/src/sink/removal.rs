@@ -58,11 +58,14 @@ impl Archive<'_> {
 pub(crate) struct Permit<'a> {
     rows: StaleRows<'a>,
     spared: Option<i64>,
+    erases: bool,
 }
 
 /// A [`Permit`] that spares no row, so that the whole table may be emptied or replaced.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FullPermit(());
+pub(crate) struct FullPermit {
+    erases: bool,
+}
 
 /// Returns a permit for a removal, or `None` if it would lose rows that exist nowhere else. Those must be copied to
 /// another table first.
@@ -79,7 +82,7 @@ pub(crate) const fn grant(reason: Reason, archive: Archive<'_>) -> Option<Permit
         (.., Some(_)) if archive.has_gap => return None,
         (.., kept) => (delete, kept),
     };
-    Some(Permit { rows, spared })
+    Some(Permit { rows, spared, erases: false })
 }
 
 impl<'a> Permit<'a> {
@@ -93,7 +96,18 @@ impl<'a> Permit<'a> {
     }
 
     pub(crate) fn full(self) -> Option<FullPermit> {
-        (self.rows == StaleRows::Delete && self.spared.is_none()).then_some(FullPermit(()))
+        (self.rows == StaleRows::Delete && self.spared.is_none()).then_some(FullPermit { erases: self.erases })
+    }
+
+    /// If the rows may have clear text of a column that is now hidden, they must not go to Doris' recycle bin.
+    pub(crate) const fn erasing(self, has_clear_text: bool) -> Self {
+        Self { erases: has_clear_text, ..self }
+    }
+}
+
+impl FullPermit {
+    pub(crate) const fn erases(self) -> bool {
+        self.erases
     }
 }
 

@@ -32,6 +32,8 @@ pub struct TableSql {
     filter: Option<String>,
     /// An SQL condition that spares the snapshot rows which no target takes. Verification still reads those.
     narrowing: Option<String>,
+    /// An SQL condition by which the server limits its scan itself, so that a chunk needs no end.
+    within: Option<String>,
     /// A chunk scans up to `2^stride` times its row limit. This grows when few rows match the filter.
     stride: Arc<AtomicU32>,
 }
@@ -74,6 +76,7 @@ impl TableSql {
             codec: codec.clone(),
             filter: None,
             narrowing: None,
+            within: None,
             stride: Arc::default(),
         }
     }
@@ -91,9 +94,15 @@ impl TableSql {
         Self { narrowing: wanted.map(|sql| format!("IF({sql}, 1, 0)")), ..self }
     }
 
+    /// Reads only the rows that match `wanted`, an SQL condition on indexed columns.
+    pub(crate) fn within(&self, wanted: &str) -> Self {
+        Self { within: Some(format!("({wanted})")), ..self.clone() }
+    }
+
     /// The condition for the rows that the snapshot reads.
     fn selection(&self) -> Option<String> {
-        let terms = Vec::from_iter(self.filter.as_deref().map(condition).into_iter().chain(self.narrowing.clone()));
+        let terms = [self.filter.as_deref().map(condition), self.narrowing.clone(), self.within.clone()];
+        let terms = Vec::from_iter(terms.into_iter().flatten());
         (!terms.is_empty()).then(|| terms.join(" AND "))
     }
 

@@ -7,7 +7,7 @@ use crate::snapshot::ReadError;
 use crate::snapshot::dialect::{ChunkReadMode, READER_PATIENCE};
 use crate::snapshot::reader::{high_watermark, session_setup};
 use crate::snapshot::sql::TableSql;
-use crate::snapshot::values::{Mismatch, select_values};
+use crate::snapshot::values::{Mismatch, has_matching_types, select_values};
 
 /// The lock wait timeout, in seconds. Writers to the table are blocked while the lock request waits.
 pub(crate) const LOCK_PATIENCE: u32 = 2;
@@ -100,20 +100,23 @@ pub(crate) async fn next_rows(
     limit_rows: u64,
     limit_bytes: usize,
 ) -> Result<(Vec<Row>, usize, bool), ReadError> {
+    let needs_check = !has_matching_types(schema, rows.columns());
     let mut some = Vec::new();
     let mut bytes = 0_usize;
     while u64::try_from(some.len()).unwrap_or(u64::MAX) < limit_rows && bytes < limit_bytes {
         let Some(row) = rows.next().await.map_err(|e| ReadError::wire("reading a table", e))? else {
             return Ok((some, bytes, true));
         };
-        check(schema, &row)?;
+        if needs_check {
+            check(schema, &row)?;
+        }
         bytes = bytes.saturating_add(row.packet().len()).saturating_add(crate::snapshot::chunk::ROW_OVERHEAD);
         some.push(row);
     }
     Ok((some, bytes, false))
 }
 
-/// Checks that every value matches its column type, so that [`select_values`] cannot fail on this row later.
+/// Checks that every value matches its column type, where the types of the result do not show that.
 fn check(schema: &TableSchema, row: &Row) -> Result<(), ReadError> {
     match select_values(schema, row).find_map(Result::err) {
         None => Ok(()),

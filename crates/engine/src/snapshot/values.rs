@@ -27,6 +27,26 @@ pub fn select_values<'r>(
     SelectValues { columns: schema.columns.iter().enumerate(), values: row.values() }
 }
 
+/// Appends those of [`select_values`] that are `wanted`, with their ordinals. It stops where `wanted` ends.
+#[inline]
+pub(crate) fn decode<'r>(
+    schema: &'r TableSchema,
+    row: &'r Row,
+    wanted: impl Iterator<Item = bool>,
+    values: &mut Vec<(usize, ColumnValue<'r>)>,
+) -> Result<(), Mismatch> {
+    let mut selected = select_values(schema, row);
+    for (ordinal, is_wanted) in wanted.take(schema.columns.len()).enumerate() {
+        // With a call of its own, the second branch only checks the value, and does not build it.
+        if is_wanted {
+            values.extend(selected.next().transpose()?.map(|value| (ordinal, value)));
+        } else if let Some(Err(mismatch)) = selected.next() {
+            return Err(mismatch);
+        }
+    }
+    Ok(())
+}
+
 /// Not a closure, so that `next` can be forced inline: a call for each value costs more than parsing the value.
 #[derive(Clone)]
 struct SelectValues<'r, V> {

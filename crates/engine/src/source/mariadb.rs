@@ -75,6 +75,11 @@ impl Server {
         })
     }
 
+    /// Whether this replica has applied or skipped `gtid`, or a later transaction of its domain.
+    pub(super) fn has_passed(&self, gtid: MariaGtid) -> bool {
+        self.applied.domain(gtid.domain).is_some_and(|last| last == gtid || last.sequence > gtid.sequence)
+    }
+
     /// The last transaction up to `gtid` that this server has logged from the same originating server and domain.
     pub(crate) fn last_up_to(&self, gtid: MariaGtid) -> Option<MariaGtid> {
         let last = self.logged.last_of(gtid.domain, gtid.server)?;

@@ -53,7 +53,8 @@ pub(crate) async fn compare(
         }
 
         note_errant(&source, &answers, errant);
-        if upstream.may_have_backlog() {
+        // Only the monitor has the time to see whether a replica with an unknown delay catches up.
+        if upstream.may_have_backlog() || source.hides_delay {
             return Ok(Verdict::Current);
         }
 

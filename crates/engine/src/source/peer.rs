@@ -73,6 +73,9 @@ pub(crate) struct Peer {
     pub(crate) role: Role,
     pub(super) is_read_only: bool,
     pub(super) cluster: Option<String>,
+    pub(super) has_filters: bool,
+    /// Whether it is a replica that does not tell the account how far it is behind.
+    pub(super) hides_delay: bool,
     pub(super) executed: Executed,
 }
 
@@ -91,6 +94,8 @@ impl Peer {
             role: upstream.role(),
             is_read_only: upstream.is_read_only,
             cluster: upstream.cluster.clone(),
+            has_filters: upstream.filters().is_some(),
+            hides_delay: upstream.role() == Role::Replica && upstream.missing_privilege.is_some(),
             executed,
         })
     }
@@ -98,6 +103,12 @@ impl Peer {
     /// Whether the server accepts writes, and is not a working replica.
     pub(super) fn takes_writes(&self) -> bool {
         !self.is_read_only && self.role != Role::Replica
+    }
+
+    /// Whether this server may have got `gtid` and filtered it out. MariaDB then logs nothing, unlike MySQL.
+    pub(super) fn has_filtered(&self, gtid: &str) -> bool {
+        let Executed::MariaDb(server) = &self.executed else { return false };
+        self.has_filters && gtid.parse().is_ok_and(|gtid| server.has_passed(gtid))
     }
 
     /// The transactions of this server that `other` lacks. `None` if the two cannot be compared.

@@ -14,6 +14,7 @@ use crate::status::watermark::{Clock, Probe};
 pub(super) async fn take(connection: &mut Connection) -> Result<(Probe, Upstream), StatusError> {
     let asked = Time::now();
     let began = Instant::now();
+    let load_time = millstream_doris_sink::internal::load_clock::cut();
     let now = connection.query_all("SELECT CAST(@@timestamp * 1000000 AS UNSIGNED)").await?;
     let upstream = Upstream::read(connection).await?;
     if upstream.lacks_binlog {
@@ -37,5 +38,5 @@ pub(super) async fn take(connection: &mut Connection) -> Result<(Probe, Upstream
     let end = high_watermark(connection).await?;
     let purged = upstream.purged.clone();
     let has_upstream = upstream.standalone_channels() != Some(0);
-    Ok((Probe { asked, began, clock, end, maria_gtids, purged, has_upstream }, upstream))
+    Ok((Probe { asked, began, load_time, clock, end, maria_gtids, purged, has_upstream }, upstream))
 }

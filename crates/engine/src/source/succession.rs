@@ -109,6 +109,13 @@ pub(super) fn judge(source: &Peer, others: &[Answer], rejection: Option<&Rejecti
     }
     let best = successors.into_iter().min_by_key(|(way, takes_writes, _)| (way.clone(), !takes_writes));
     if let Some((way, _, host)) = best {
+        if source.hides_delay {
+            return Verdict::Unknown(format!(
+                "it is a replica that lacks changes of {}. To tell a delay from a switchover, the source user needs the \
+                 privilege SLAVE MONITOR",
+                host.address
+            ));
+        }
         return Verdict::Superseded(Successor { host: Box::new(host.clone()), way });
     }
 
@@ -140,6 +147,10 @@ fn is_ahead(other: &Peer, source: &Peer, errant: &Errant) -> bool {
     if let Some(known) = errant.get(&other.server) {
         newer.own.retain(|gtids| !known.contains(gtids));
     }
+    if source.role == Role::Replica {
+        newer.own.retain(|gtid| !source.has_filtered(gtid));
+        newer.replicated.retain(|gtid| !source.has_filtered(gtid));
+    }
 
     match (source.role, other.role) {
         _ if other.takes_writes() => !newer.is_empty(),
@@ -161,6 +172,8 @@ fn obstacle(source: &Peer, other: &Peer) -> Option<String> {
     // A stalled source is left for any working host. The start then decides, and knows what the user has accepted.
     if source.role == Role::Stalled && other.role != Role::Stalled {
         None
+    } else if source.role == Role::Replica && source.has_filters {
+        Some("the source has replication filters, so that host may have other tables".to_owned())
     } else if !lost.is_empty() {
         Some(format!("that host lacks transactions of the source ({})", lost.text()))
     } else if !source.is_read_only && source.role != Role::Stalled {
@@ -194,7 +207,7 @@ mod tests {
             "reader-of-a" => (Role::Member, true),
             "primary" => (Role::Primary, false),
             "read-only" => (Role::ReadOnly, true),
-            "replica" => (Role::Replica, true),
+            "replica" | "filtered" | "unmonitored" => (Role::Replica, true),
             "writable-replica" => (Role::Replica, false),
             "stopped" => (Role::Stalled, true),
             "promoted" => (Role::Stalled, false),
@@ -205,7 +218,9 @@ mod tests {
         let gtids = Vec::from_iter(counts.map(|(origin, count)| format!("{}:1-{count}", uuid(origin))));
         let executed =
             if gtids.is_empty() { Executed::Unknown } else { Executed::MySql(gtids.join(",").parse().unwrap()) };
-        Ok(Peer { server: uuid(host), role, is_read_only, cluster, executed })
+        let has_filters = kind == "filtered";
+        let hides_delay = kind == "unmonitored";
+        Ok(Peer { server: uuid(host), role, is_read_only, cluster, has_filters, hides_delay, executed })
     }
 
     /// The first of `hosts`, and the answers of the others.
@@ -258,6 +273,10 @@ mod tests {
             ("stopped 5, down, primary 5", "2 works"),
             ("stopped, primary", "1 works"),
             ("read-only 5, down", "unknown"),
+            ("unmonitored 5, primary 5", "stay"),
+            ("unmonitored 5, primary 5 1", "unknown"),
+            ("filtered 5, primary 5", "stay"),
+            ("filtered 5, primary 5 1", "replication filters"),
             ("read-only 5, primary 4 1", "000000000000:5)"),
             ("read-only 5, stopped 5 1", "replica that has stopped"),
             ("primary 5, primary 5 1", "both servers accept writes"),

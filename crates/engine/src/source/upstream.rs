@@ -10,6 +10,7 @@ use millstream_wire::{Connection, Error, Flavor, ResultSet};
 use crate::config::NameCase;
 use crate::name::QualifiedName;
 use crate::schema::account::Object;
+use crate::schema::hidden;
 use crate::source::filters::{self, BinlogFilter, Filters};
 
 const VARIABLES: [&str; 14] = [
@@ -76,6 +77,8 @@ pub(crate) struct Upstream {
     pub(crate) missing_privilege: Option<(&'static str, Object<'static>)>,
     /// Whether the server can take writes, but has no binlog.
     pub(crate) lacks_binlog: bool,
+    /// Whether the server's row events lack generated columns.
+    pub(crate) omits_generated: bool,
     /// The start of the current binlog file.
     pub(crate) file: Option<Position>,
     binlog_filter: BinlogFilter,
@@ -125,7 +128,7 @@ impl Upstream {
         let names: Vec<_> = VARIABLES.iter().chain(&filters::NAMES).map(|name| format!("'{name}'")).collect();
         let variables = format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({})", names.join(", "));
         let variables = Values::of_variables(&connection.query_all(&variables).await?);
-        let mut this = Self::default();
+        let mut this = Self { omits_generated: hidden::omits_generated(connection.version()), ..Self::default() };
         match connection.query_all(statement(Ask::ReplicaStatus, connection.version())).await {
             Ok(rows) => (0..rows.len()).for_each(|row| this.add_channel(&Values::of_channel(&rows, row))),
             Err(e) if e.is_access_denied() && connection.version().is_mariadb() => {
@@ -294,11 +297,11 @@ impl Upstream {
         }
     }
 
-    /// Whether the source is a replica that may lack its primary's transactions for a reason other than a switchover.
+    /// Whether the source is known to have transactions of its primary or cluster still to apply.
     pub(super) fn may_have_backlog(&self) -> bool {
         let is_behind = self.delay > 0.0 || self.has_unapplied;
         match self.role() {
-            Role::Replica => is_behind || self.missing_privilege.is_some() || self.filters().is_some(),
+            Role::Replica => is_behind,
             Role::Member => is_behind || self.queue.is_some_and(|queue| queue.waiting > 0),
             Role::Primary | Role::ReadOnly | Role::Stalled => false,
         }

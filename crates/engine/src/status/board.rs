@@ -113,8 +113,17 @@ pub(crate) struct Sample {
     counters: Counters,
 }
 
+/// How the pause of this process relates to the stored one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PauseIs {
+    Unread,
+    Unsaved,
+    Saved,
+}
+
 #[derive(Debug)]
 struct Notes {
+    pause_is: PauseIs,
     /// When a Doris error last restarted the pipeline, if no commit or watermark has followed.
     doris_restart: Option<Instant>,
     /// The lane whose load has caused that restart, and when. Until it works again, other tables prove nothing.
@@ -240,6 +249,7 @@ impl Board {
             ..Overview::default()
         };
         Self(Arc::new(Mutex::new(Notes {
+            pause_is: PauseIs::Unread,
             doris_restart: None,
             failed_load: None,
             doubted: None,
@@ -421,6 +431,7 @@ impl Board {
             ..pulse
         };
         notes.pulsed = Instant::now();
+        notes.overview.paused = notes.overview.paused.at(Time::now());
         (notes.overview.paused, notes.log.clock_ahead)
     }
 
@@ -455,6 +466,7 @@ impl Board {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
         (notes.upstream, notes.proofs, notes.doris_restart, notes.rereading) = Default::default();
+        notes.pause_is = PauseIs::Unread;
         notes.failed_load = None;
         notes.source_warning = None;
         notes.source_gap = None;
@@ -519,11 +531,35 @@ impl Board {
         self.notes().doris_restart = Some(Instant::now());
     }
 
-    /// Updates the pause flags and returns their new values.
-    pub(crate) fn pause(&self, change: impl FnOnce(&mut Paused)) -> Paused {
-        let paused = &mut self.notes().overview.paused;
-        change(paused);
-        *paused
+    /// Changes the pause on a command, and returns the new one.
+    pub(crate) fn pause(&self, change: impl FnOnce(Paused) -> Paused) -> Paused {
+        let mut notes = self.notes();
+        notes.overview.paused = change(notes.overview.paused.at(Time::now()));
+        notes.pause_is = PauseIs::Unsaved;
+        notes.overview.paused
+    }
+
+    /// Continues the pause of an earlier process, unless this one already knows its own. Returns whether it has.
+    pub(crate) fn restore_pause(&self, stored: Paused) -> bool {
+        let mut notes = self.notes();
+        if notes.pause_is != PauseIs::Unread {
+            return false;
+        }
+
+        notes.overview.paused = stored.at(Time::now());
+        notes.pause_is = PauseIs::Saved;
+        notes.overview.paused.is_any()
+    }
+
+    /// Returns the pause if a command has changed it, and counts it as saved.
+    pub(crate) fn take_unsaved_pause(&self) -> Option<Paused> {
+        let mut notes = self.notes();
+        if notes.pause_is != PauseIs::Unsaved {
+            return None;
+        }
+
+        notes.pause_is = PauseIs::Saved;
+        Some(notes.overview.paused)
     }
 
     pub(crate) fn set_tables(&self, tables: Tables) {
@@ -612,14 +648,25 @@ impl Board {
         self.notes().history.iter().copied().collect()
     }
 
+    /// The estimated bytes that the snapshots have left to read or, without any, the stream.
+    pub(crate) fn unread_bytes(&self) -> Option<u64> {
+        let notes = self.notes();
+        if notes.snapshots.is_empty() {
+            notes.log.bytes_behind(notes.pulse.read.as_ref()?)
+        } else {
+            notes.snapshots.unread_bytes()
+        }
+    }
+
     /// The overview without the per-table details and the disk usage.
     pub(crate) fn summary(&self) -> Overview {
         let notes = self.notes();
         let lag_seconds = notes.lag(Time::now());
         let behind = || notes.log.bytes_behind(notes.pulse.committed.as_ref()?.position.as_ref()?);
+        let paused = notes.overview.paused.at(Time::now());
         let state = match notes.overview.state {
             Phase::Starting | Phase::Running | Phase::Standby if !notes.overview.outages().is_empty() => Phase::Waiting,
-            Phase::Running if notes.overview.paused.stream => Phase::Paused,
+            Phase::Running if paused.stream => Phase::Paused,
             state => state,
         };
 
@@ -629,6 +676,7 @@ impl Board {
         let backlog = Backlog { unread_bytes, unsent_bytes: notes.pulse.unsent_bytes };
         Overview {
             state,
+            paused,
             doing: notes.watchdog.stall().or_else(|| notes.overview.doing.clone()),
             paced: state == Phase::Running && notes.overview.doing.is_some() && notes.watchdog.stall().is_none(),
             lag_seconds,

@@ -22,6 +22,24 @@ pub(crate) struct Event {
     pub(crate) kind: NoticeKind,
     pub(crate) table: Option<String>,
     pub(crate) text: String,
+    /// The tables of other tenants to which the same has happened before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) other_tables: Vec<String>,
+}
+
+impl Event {
+    pub(super) fn tables(&self) -> impl Iterator<Item = &String> {
+        self.table.iter().chain(&self.other_tables)
+    }
+
+    /// What this event shares with those of other tenants: the table's name without numbers, and the text without the
+    /// names of the table and its database.
+    fn outline(&self) -> Option<(NoticeKind, String, String)> {
+        let (database, table) = self.table.as_ref()?.split_once('.')?;
+        let words = self.text.split(|c: char| !c.is_alphanumeric() && c != '_');
+        let text = words.filter(|word| ![database, table].contains(word)).collect();
+        Some((self.kind, table.replace(|c: char| c.is_ascii_digit(), ""), text))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -46,12 +64,26 @@ impl Events {
             Some(cause) => format!("{text}: {cause}"),
             None => text,
         };
-        let event = Event { at, kind, table, text: width::cut(&text, LONGEST) };
+        let mut event = Event { at, kind, table, text: width::cut(&text, LONGEST), other_tables: Vec::new() };
 
         // An error that every retry meets is one event.
         let is_repeated = |last: &Event| last.table == event.table && last.text == event.text;
         if kind == NoticeKind::Error && self.list.last().is_some_and(is_repeated) {
             return;
+        }
+
+        let outline = event.outline();
+        let is_of_other_tenants = |other: &Event| {
+            other.kind == kind
+                && other.outline() == outline
+                && other.tables().all(|it| Some(it) != event.table.as_ref())
+        };
+        if outline.is_some()
+            && let Some(at) = self.list.iter().rposition(is_of_other_tenants)
+        {
+            let earlier = self.list.remove(at);
+            event.other_tables = earlier.other_tables;
+            event.other_tables.extend(earlier.table);
         }
 
         self.push(event);
@@ -124,6 +156,28 @@ mod tests {
         assert_eq!((texts.len(), texts[0]), (21, "moved"));
         assert!(texts[1].starts_with("980 ") && texts[20].starts_with("999 "));
         assert!(texts.iter().all(|text| width::of(text) <= LONGEST));
+    }
+
+    #[test]
+    fn a_migration_of_many_tenants_is_one_event() {
+        let mut events = Events::default();
+        let mut add = |table: &str, text: &str| {
+            let logs_values = false;
+            events.add(Notice::new(NoticeKind::SchemaChange, text).of_table(table), logs_values, Time(0.0));
+        };
+        for n in 0..60 {
+            add(
+                &format!("t_{n}.customers"),
+                &format!("ALTER TABLE `t_{n}`.customers ADD vip INT; s.customers gets it"),
+            );
+        }
+        for table in ["t_1.customers", "t_1.orders", "t_2.customers", "t_2.orders", "t_2.orders"] {
+            add(table, "table dropped");
+        }
+
+        let lines = events.list().iter().map(|it| (it.table.as_deref().unwrap(), it.other_tables.len()));
+        let expected = [("t_59.customers", 59), ("t_2.customers", 1), ("t_2.orders", 1), ("t_2.orders", 0)];
+        assert_eq!(Vec::from_iter(lines), expected);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::hidden_keys;
 use super::time::Time;
 use super::verification::target_name;
-use crate::checkpoint::{Doubt, FaultCause, Found, GapCause, Missing, Remedy, Severity, Suspect};
+use crate::checkpoint::{Doubt, DoubtCause, Found, GapCause, Missing, Remedy, Suspect};
 use crate::error::accept_hint;
 use crate::name::QualifiedName;
 use crate::schema::account::Object;
@@ -61,7 +61,6 @@ impl Gap {
     /// Describes what a `target` of the source table `name` lacks.
     pub(crate) fn of(topology: &Topology, name: &QualifiedName, target: &Destination, lack: Lack<'_>) -> Self {
         let own = |what: &str| format!("{} (from {name}) {what}", target.name);
-        let of_history = |what: &str| format!("the history of {name} lacks {what}");
         let reason = match lack {
             Lack::Omitted(why) => own(&format!("gets no changes: {}", split_advice(why).0)),
             Lack::Suspected => own("was replaced in Doris, and has not been compared yet"),
@@ -81,7 +80,9 @@ impl Gap {
             Lack::Doubted(doubt) => {
                 own(&format!("may differ after {}, and {}", doubt.cause.text(), describe_doubt(doubt)))
             }
-            Lack::HistoryDoubted(doubt) => own(&format!("is a history, and may differ after {}", doubt.cause.text())),
+            Lack::HistoryDoubted(doubt) => {
+                own(&format!("is a history whose current rows may differ after {}", doubt.cause.text()))
+            }
             Lack::HiddenKeys(_) => hidden_keys::reason(name),
             Lack::HiddenObject(suspect) => format!(
                 "statements that reach {} are logged as text, and the source user cannot see its triggers or body. {}",
@@ -96,17 +97,17 @@ impl Gap {
                 own(&format!("may lack rows: two values of its key column {column} can be equal in Doris"))
             }
             Lack::Values(column, _) => own(&format!("has NULL in column {column} for values that Doris cannot store")),
-            Lack::ExchangedRows => of_history("the rows that EXCHANGE PARTITION added"),
-            Lack::SkippedBinlogs { end, .. } => of_history(&format!("the changes of skipped binlogs, up to {end}")),
-            Lack::CurrentRows(cause, severity) => {
-                let effect = if severity == Severity::Problem { "is wrong" } else { "can be wrong" };
-                format!("the history of {name} {}, so the query for its current rows {effect}", describe_fault(cause))
+            Lack::SkippedBinlogs { end, .. } => {
+                format!("the history of {name} lacks the changes of skipped binlogs, up to {end}")
             }
         };
 
         let is_read_again = target.has_last_step() || topology.request(name).is_any();
         let accept = format!("`millstream accept -c FILE {}`", argument(&target.name));
         let way_out = match (lack, topology.source(name)) {
+            (Lack::HistoryDoubted(doubt), _) if doubt.is_due() => {
+                "A running pipeline corrects it automatically.".to_owned()
+            }
             _ if lack.awaits_comparison() => "A running pipeline compares it automatically.".to_owned(),
             (Lack::Omitted(why), _) => {
                 format!(
@@ -117,7 +118,7 @@ impl Gap {
             (Lack::Values(column, missing), _) => missing_advice(name, &target.name, column, missing),
             (Lack::Changes(_), _) if is_read_again => "Wait: the table is being read again.".to_owned(),
             (Lack::Equality(_), _) if target.has_last_step() => "Wait: the table is being read again.".to_owned(),
-            (Lack::CurrentRows(..), _) if topology.request(name).rebuild => {
+            (Lack::HistoryDoubted(_), _) if topology.request(name).rebuild => {
                 "Wait: the table is being read again.".to_owned()
             }
             (Lack::Equality(difference), _) if difference.is_accepted && target.mode.is_history() => new_history(name),
@@ -144,7 +145,13 @@ impl Gap {
                 )
             }
             (_, Ok(source)) if target.mode.holds_current_rows() => reread_advice(topology, name, source),
-            (Lack::HistoryDoubted(_), _) => format!("{accept} ends this warning. {}", new_history(name)),
+            (Lack::HistoryDoubted(Doubt { cause: DoubtCause::Cascades, must_ask: false, .. }), _) => format!(
+                "Cascades reach a history only if its table has a key, and an upsert target with all rows and without \
+                 keep_deleted. Add one with a [[route]], and the history is corrected automatically. Or set cascades = \
+                 \"ignore\" for the table, and run {accept}. Until the next cascade, {}",
+                new_history(name)
+            ),
+            (Lack::HistoryDoubted(_), _) => format!("{} {accept} keeps it as it is.", new_history(name)),
             (Lack::SkippedBinlogs { is_accepted: false, .. }, _) => format!(
                 "{accept} keeps it with the gap. {} Until you choose, `wait` fails for it; `wait --target` can leave it out.",
                 new_history(name)
@@ -226,6 +233,7 @@ pub(crate) fn remedy_advice(remedy: Remedy, table: &str, target: &str) -> String
     let accept = format!("`millstream accept -c FILE {}`", argument(target));
     match remedy {
         Remedy::Repair => format!("`millstream verify -c FILE --repair {name}` loads the differing rows again."),
+        Remedy::RepairRange => "Repeat the `millstream verify --where` that found it, with `--repair`.".to_owned(),
         Remedy::Sweep | Remedy::NewTable => {
             format!("`millstream resync -c FILE --sweep {name}` reads the table again.")
         }
@@ -241,18 +249,6 @@ pub(crate) fn remedy_advice(remedy: Remedy, table: &str, target: &str) -> String
         Remedy::NewHistory => {
             format!("A history cannot be repaired. {accept} keeps it as it is. {}", new_history(table))
         }
-    }
-}
-
-fn describe_fault(cause: &FaultCause) -> String {
-    match cause {
-        FaultCause::MissingValues(column) => format!("lacks the values of the column `{column}` in its earlier rows"),
-        FaultCause::Statement => "may lack changes that an ALTER made to existing rows".to_owned(),
-        FaultCause::DroppedPartition => "lacks the deletes of a dropped or truncated partition".to_owned(),
-        FaultCause::MissingMarker => "lacks a truncate marker after the table was truncated or replaced".to_owned(),
-        FaultCause::Cascade => "may lack changes that foreign key cascades made".to_owned(),
-        FaultCause::LostKey => "lacks the old rows of updates from before the table lost its key".to_owned(),
-        FaultCause::Settings => "has earlier rows that were written with another filter or other columns".to_owned(),
     }
 }
 

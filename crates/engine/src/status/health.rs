@@ -1,6 +1,8 @@
 //! Finds the problems in the status of a pipeline. `status`, its exit code, the status page and the metrics all come
 //! from this one list.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::schema::withheld::THEN_RESTART;
@@ -75,6 +77,15 @@ impl Kind {
         }
     }
 
+    fn is_warning(self) -> bool {
+        self.label == Self::OTHER.label
+    }
+
+    /// Whether a later warning with the same text can have a new cause.
+    fn can_recur(self) -> bool {
+        [Self::RETENTION, Self::BAD_VALUES, Self::DISK].contains(&self)
+    }
+
     pub(super) fn is_problem(self) -> bool {
         self.health != Health::Healthy && self != Self::UNPROVEN
     }
@@ -95,11 +106,38 @@ fn finding(kind: Kind, text: String, fix: &str) -> Finding {
     Finding { kind, text, fix: (!fix.is_empty()).then(|| fix.to_owned()), count: 1 }
 }
 
+const AGE: &str = ". Its data is ";
+
+/// Joins the findings that differ only in the source table of a merged table.
+fn join_shards(found: impl Iterator<Item = Finding>) -> Vec<Finding> {
+    let mut places = BTreeMap::new();
+    let mut joined: Vec<Finding> = Vec::new();
+    for finding in found {
+        let key = finding.text.split_once(" (from ").and_then(|(target, rest)| {
+            let (source, cause) = rest.split_once(')')?;
+            let cause = cause.split_once(AGE).map_or(cause, |(cause, _)| cause);
+            Some((target.to_owned(), cause.replace(source, "")))
+        });
+        let place = key.map_or(joined.len(), |key| *places.entry(key).or_insert(joined.len()));
+        match joined.get_mut(place) {
+            Some(first) => first.count = first.count.saturating_add(1),
+            None => joined.push(finding),
+        }
+    }
+
+    for finding in joined.iter_mut().filter(|it| it.count > 1) {
+        let others = plural(finding.count.saturating_sub(1) as u64, "more shard");
+        finding.text = finding.text.replacen(')', &format!(" and {others})"), 1);
+        finding.fix = finding.fix.take().map(|fix| format!("{fix} Commands take patterns for the other shards."));
+    }
+    joined
+}
+
 /// Adds the first of `found` to `all`, and sums up the rest as "N more `noun`s `state`".
 fn add_some(all: &mut Vec<Finding>, found: &mut dyn Iterator<Item = Finding>, noun: &str, state: &str) {
     all.extend(found.take(NAMED));
-    if let Some(Finding { kind, .. }) = found.next() {
-        let count = found.count().saturating_add(1);
+    if let Some(Finding { kind, count, .. }) = found.next() {
+        let count = found.map(|it| it.count).fold(count, usize::saturating_add);
         let text = format!("{} {state}", plural(count as u64, &format!("more {noun}")));
         let fix = "Run `millstream status -c FILE --json` to list them. Commands take patterns.";
         all.push(Finding { count, ..finding(kind, text, fix) });
@@ -179,7 +217,8 @@ impl Overview {
         all.extend(self.stall().map(|stall| finding(Kind::STALLED, stall.to_owned(), "")));
         if self.paused.is_any() {
             let what = if self.paused.stream { "the stream is paused" } else { "snapshots are paused" };
-            all.push(finding(Kind::PAUSED, what.to_owned(), "Run `millstream resume -c FILE`."));
+            let end = self.paused.until.map(|until| format!(" until {until}")).unwrap_or_default();
+            all.push(finding(Kind::PAUSED, format!("{what}{end}"), "Run `millstream resume -c FILE`."));
         }
         if let Some(weakness) = &self.weak_hash_key {
             let fix = "Set a long random secret, such as from `openssl rand -hex 32`, and restart. That changes all \
@@ -187,12 +226,13 @@ impl Overview {
             all.push(finding(Kind::WEAK_HASH_KEY, weakness.clone(), fix));
         }
         let tables = &self.detail.tables;
-        let mut shards = tables.iter().filter(|table| table.is_only_shard()).flat_map(quarantines);
+        let mut shards =
+            join_shards(tables.iter().filter(|table| table.is_only_shard()).flat_map(quarantines)).into_iter();
         all.extend(tables.iter().filter(|table| !table.is_only_shard()).flat_map(quarantines));
         add_some(&mut all, &mut shards, "shard", "quarantined");
         let gaps = |kind| {
             let of_kind = self.detail.gaps.iter().filter(move |gap| Kind::of(gap) == kind);
-            of_kind.map(move |gap| finding(kind, gap.text(), &gap.way_out))
+            join_shards(of_kind.map(move |gap| finding(kind, gap.text(), &gap.way_out))).into_iter()
         };
         add_some(&mut all, &mut gaps(Kind::GAP), "table", "with a gap");
         all.extend(self.detail.clear_text.iter().map(|it| finding(Kind::CLEAR_TEXT, it.reason.clone(), &it.way_out)));
@@ -268,7 +308,15 @@ impl Overview {
             let text = format!("the disk of the state directory is nearly full: {} is free", bytes(disk.free_bytes));
             all.push(finding(Kind::DISK, text, "Free some space, or enlarge the volume. Do not delete the state."));
         }
+
+        let is_dismissed = |it: &Finding| self.detail.dismissed.hides(&it.text, it.kind.can_recur(), now);
+        all.retain(|found| !(found.kind.is_warning() && is_dismissed(found)));
         all
+    }
+
+    /// The texts of the warnings, which `millstream dismiss` can end.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.findings(Time::now()).into_iter().filter(|found| found.kind.is_warning()).map(|found| found.text).collect()
     }
 }
 
@@ -293,7 +341,7 @@ fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
         let target = why.target.as_deref().unwrap_or(&table.table);
         let fix =
             if table.state == TableState::Requested { "Wait: a resync is already requested." } else { &why.way_out };
-        let age = table.lag_seconds.map(|age| format!(". Its data is {} old", span(age))).unwrap_or_default();
+        let age = table.lag_seconds.map(|age| format!("{AGE}{} old", span(age))).unwrap_or_default();
         let text =
             if target == name { about(name, &why.reason) } else { format!("{target} (from {name}): {}", why.reason) };
         finding(Kind::QUARANTINED, format!("quarantined {text}{age}"), fix)
@@ -330,6 +378,25 @@ mod tests {
     }
 
     #[test]
+    fn gaps_of_one_doris_table_and_cause_are_one_finding() {
+        let gap = |reason: String| Gap { reason, ..Gap::default() };
+        let mut overview = Overview::default();
+        overview.detail.gaps = (0..60).map(|n| gap(format!("s.c (from t_{n}.c) lacks changes"))).collect();
+        overview.detail.gaps.push(gap("s.c (from t_0.c) has NULL in column v".to_owned()));
+        overview.detail.gaps.push(gap("s.d (from t_0.d) lacks changes".to_owned()));
+
+        let found = overview.findings(Time(0.0));
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|it| (it.text.as_str(), it.count))),
+            [
+                ("s.c (from t_0.c and 59 more shards) lacks changes", 60),
+                ("s.c (from t_0.c) has NULL in column v", 1),
+                ("s.d (from t_0.d) lacks changes", 1),
+            ]
+        );
+    }
+
+    #[test]
     fn only_a_pipeline_that_replicates_every_table_is_healthy() {
         let with = |state, table: Table| {
             let mut overview = Overview { state, ..Overview::default() };
@@ -338,7 +405,7 @@ mod tests {
         };
         let table = |state| Table { state, ..Table::default() };
         let verified = Some(Verified { proved_since: None, rows: 9, differing: 0, repairs: 1 });
-        let paused = Paused { stream: false, snapshots: true };
+        let paused = Paused { snapshots: true, ..Paused::default() };
         let quarantine = vec![Problem::unknown_end()];
         for (overview, want) in [
             (with(Phase::Running, table(TableState::Snapshot)), Health::Healthy),

@@ -5,6 +5,7 @@ mod backlog;
 mod board;
 pub(crate) mod bottleneck;
 pub(crate) mod delay;
+pub(crate) mod dismissed;
 pub(crate) mod drops;
 pub(crate) mod events;
 pub(crate) mod failures;

@@ -9,6 +9,7 @@ use crate::reason::StopReason;
 use crate::status::backlog::Backlog;
 use crate::status::bottleneck::Bottleneck;
 use crate::status::delay::Delay;
+use crate::status::dismissed::Dismissed;
 use crate::status::events::Event;
 use crate::status::gaps::Gap;
 use crate::status::link::{Link, LinkState};
@@ -52,16 +53,41 @@ impl Phase {
     }
 }
 
-/// The flags that `millstream pause` sets. Pausing the stream also pauses snapshots.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// What `millstream pause` has stopped. Pausing the stream also pauses snapshots.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Paused {
     pub(crate) stream: bool,
     pub(crate) snapshots: bool,
+    /// When the pause ends automatically.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) until: Option<Time>,
 }
 
 impl Paused {
     pub(crate) const fn is_any(self) -> bool {
         self.stream || self.snapshots
+    }
+
+    /// The pause after another `pause`. Its end replaces the earlier one.
+    pub(crate) const fn with(self, more: Self) -> Self {
+        Self { stream: self.stream || more.stream, snapshots: self.snapshots || more.snapshots, until: more.until }
+    }
+
+    /// The pause after `resume`.
+    pub(crate) fn without(self, resumed: Self) -> Self {
+        let rest =
+            Self { stream: self.stream && !resumed.stream, snapshots: self.snapshots && !resumed.snapshots, ..self };
+        if rest.is_any() { rest } else { Self::default() }
+    }
+
+    /// What is still paused at this time.
+    pub(crate) fn at(self, now: Time) -> Self {
+        if self.until.is_some_and(|until| until <= now) { Self::default() } else { self }
+    }
+
+    /// What ends the pause.
+    pub(crate) fn end(self) -> String {
+        self.until.map_or_else(|| "`millstream resume`".to_owned(), |until| format!("{until} or `millstream resume`"))
     }
 }
 
@@ -302,6 +328,8 @@ pub(crate) struct Tables {
     pub(crate) differing_targets: std::collections::BTreeSet<(String, String)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
+    #[serde(default, skip_serializing_if = "Dismissed::is_empty")]
+    pub(crate) dismissed: Dismissed,
     /// Why reads of source tables are waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) throttled: Option<String>,

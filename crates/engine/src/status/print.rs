@@ -55,7 +55,7 @@ impl Overview {
             (Phase::Waiting, _) if !outages.is_empty() => format!("waiting for {}", outages.join(" and ")),
             (Phase::Paused, _) => "paused; run `millstream resume` to continue".to_owned(),
             (Phase::Running, _) if self.paused.snapshots => {
-                "running; snapshots are paused until `millstream resume`".to_owned()
+                format!("running; snapshots are paused until {}", self.paused.end())
             }
             (state, Some(doing)) => format!("{}: {doing}", state.name()),
             (state, None) => state.name().to_owned(),
@@ -264,14 +264,12 @@ fn table_list(tables: &[&Table], now: Time, view: View<'_>, rows: usize) -> Vec<
 
 /// A header and as many of the newest events as fit into `rows` lines. Those of the whole pipeline concern every table.
 fn event_list(events: &[Event], view: View<'_>, rows: usize) -> Vec<String> {
-    let names = Vec::from_iter(events.iter().map(|event| [event.table.as_deref().unwrap_or_default()]));
-    let (selected, _) = select(view.tables, &names, NameCase::Insensitive);
-    let mut wanted = Vec::new();
-    for (event, how) in events.iter().zip(selected) {
-        if view.tables.is_empty() || event.table.is_none() || how != Selected::No {
-            wanted.push(event);
-        }
-    }
+    let is_named = |event: &Event| {
+        let names = Vec::from_iter(event.tables().map(|table| [table.as_str()]));
+        select(view.tables, &names, NameCase::Insensitive).0.iter().any(|how| *how != Selected::No)
+    };
+    let wanted =
+        Vec::from_iter(events.iter().filter(|it| view.tables.is_empty() || it.table.is_none() || is_named(it)));
 
     let most = if view.tables.is_empty() { LATEST_EVENTS } else { usize::MAX };
     let fits = wanted.len().min(most).min(rows.saturating_sub(3));
@@ -288,8 +286,12 @@ fn event_list(events: &[Event], view: View<'_>, rows: usize) -> Vec<String> {
         lines.push(format!("... {}; {all}", plural(earlier as u64, "earlier event")));
     }
 
-    for Event { at, kind, table, text } in wanted.into_iter().skip(earlier) {
-        let details = table.as_ref().map_or_else(|| text.clone(), |table| format!("{table}: {text}"));
+    for Event { at, kind, table, text, other_tables } in wanted.into_iter().skip(earlier) {
+        let details = match (table, other_tables.len()) {
+            (None, _) => text.clone(),
+            (Some(table), 0) => format!("{table}: {text}"),
+            (Some(table), others) => format!("{table} and {others} more: {text}"),
+        };
         lines.push(row(&at.to_string(), kind.label(), &details));
     }
     lines
@@ -445,6 +447,7 @@ d.a       live        -> ods.t
         let event = |n: u32, table: Option<&str>| Event {
             at: Time(n.into()),
             kind: crate::notice::NoticeKind::SchemaChange,
+            other_tables: Vec::new(),
             table: table.map(str::to_owned),
             text: format!("number {n}"),
         };

@@ -9,6 +9,7 @@ use crate::topology::Topology;
 
 /// The maximum number of stale targets that are listed individually.
 const NAMED: usize = 10;
+pub(crate) const STALE: &str = "is stale: since an edit";
 
 /// The stale targets whose notice the user has not dismissed.
 pub(crate) fn stale(store: &DynStore<'_>, topology: &Topology) -> Result<Vec<ReleasedTarget>, StoreError> {
@@ -27,7 +28,7 @@ pub(crate) fn stale(store: &DynStore<'_>, topology: &Topology) -> Result<Vec<Rel
 pub(crate) fn notice(ReleasedTarget { source, sink, shard, .. }: &ReleasedTarget) -> String {
     let what = shard.as_ref().map_or_else(|| sink.to_string(), |shard| format!("the shard {shard:?} of {sink}"));
     format!(
-        "{what} is stale: since an edit, it gets no rows from {source}. Undo that edit and restart to \
+        "{what} {STALE}, it gets no rows from {source}. Undo that edit and restart to \
          rebuild it, or run `millstream dismiss -c FILE {}`",
         argument(sink)
     )

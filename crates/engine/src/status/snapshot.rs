@@ -28,14 +28,16 @@ struct Read {
 }
 
 impl Read {
-    /// Returns `[rows read, bytes read, total rows, total bytes, is unfinished, lacks a size]`. The actual row count
-    /// replaces the estimate once it is larger or the table is done.
-    fn counts(&self) -> [u64; 6] {
+    /// Returns `[rows read, bytes read, total rows, total bytes, is unfinished, lacks a size, is underestimated]`. The
+    /// actual row count replaces the estimate once it is larger or the table is done.
+    fn counts(&self) -> [u64; 7] {
         let size = self.size.unwrap_or_default();
         let total = if self.done { self.rows } else { size.rows.max(self.rows) };
         let share = if self.done { 1.0 } else { self.rows as f64 / total.max(1) as f64 };
         let unknown = !self.done && self.size.is_none();
-        [self.rows, rounded(size.bytes as f64 * share), total, size.bytes, u64::from(!self.done), u64::from(unknown)]
+        let is_underestimated = !self.done && self.rows > size.rows.saturating_add(size.rows / 10);
+        let bytes = rounded(size.bytes as f64 * share);
+        [self.rows, bytes, total, size.bytes, (!self.done).into(), unknown.into(), is_underestimated.into()]
     }
 }
 
@@ -44,7 +46,7 @@ impl Read {
 pub(crate) struct Snapshots {
     tables: BTreeMap<QualifiedName, Read>,
     /// Running totals of [`Read::counts`]. There may be thousands of tables, and progress is reported twice a second.
-    sums: [u64; 6],
+    sums: [u64; 7],
     without_size: BTreeSet<QualifiedName>,
     /// Recent samples of the total number of rows read.
     samples: VecDeque<(Time, u64)>,
@@ -91,7 +93,7 @@ impl Snapshots {
 
     /// Records a sample for the read rate, or resets the progress once all snapshots are complete.
     pub(crate) fn sample(&mut self, now: Time) {
-        let [rows, .., left, _] = self.sums;
+        let [rows, .., left, _, _] = self.sums;
         if left == 0 {
             *self = Self::default();
             return;
@@ -122,10 +124,20 @@ impl Snapshots {
         Some(percent(rows, total))
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tables.is_empty()
+    }
+
+    /// The estimated bytes that are left to read. `None` if a table's estimate is missing or clearly wrong.
+    pub(crate) fn unread_bytes(&self) -> Option<u64> {
+        let [_, bytes, _, estimated_bytes, _, unknown, underestimated] = self.sums;
+        (unknown == 0 && underestimated == 0).then(|| estimated_bytes.saturating_sub(bytes))
+    }
+
     /// The combined progress of all snapshots, or `None` while every table is live.
     pub(crate) fn progress(&self) -> Option<Progress> {
         let (first, last) = self.samples.front().zip(self.samples.back())?;
-        let [rows, bytes, estimated_rows, estimated_bytes, tables_left, unknown] = self.sums;
+        let [rows, bytes, estimated_rows, estimated_bytes, tables_left, unknown, _] = self.sums;
         let rows_per_second = rounded(last.1.saturating_sub(first.1) as f64 / last.0.since(first.0).max(0.5));
         let known = unknown == 0;
         let left = estimated_rows.saturating_sub(rows);
@@ -206,5 +218,22 @@ mod tests {
         all.read(a, 5, false);
         all.read(b, 70, true);
         assert_eq!(told(&mut all), Some((75, 75, 1, None, 1)));
+    }
+
+    #[test]
+    fn a_table_that_clearly_exceeds_its_estimate_makes_the_rest_unknown() {
+        let mut all = Snapshots::default();
+        let [wrong, other] = ["a", "b"].map(|table| QualifiedName::new("d", table));
+        for table in [&wrong, &other] {
+            all.read(table.clone(), 0, false);
+            assert_eq!(all.unread_bytes(), None);
+            all.set_size(table, Size { rows: 100, bytes: 1000 });
+        }
+
+        let unread = [(50, false), (105, false), (120, false), (500, true)].map(|(rows, done)| {
+            all.read(wrong.clone(), rows, done);
+            all.unread_bytes()
+        });
+        assert_eq!(unread, [Some(1500), Some(1000), None, Some(1000)]);
     }
 }

@@ -29,6 +29,8 @@ pub(crate) struct Probe {
     /// This machine's time before the probe, on the wall clock and on the monotonic clock.
     pub(crate) asked: Time,
     pub(crate) began: Instant,
+    /// The load time that no row from before the probe exceeds, and that all later ones do.
+    pub(crate) load_time: u64,
     pub(crate) clock: Clock,
     pub(crate) end: Position,
     /// MariaDB's last GTID for each domain and server.
@@ -142,7 +144,16 @@ mod tests {
             let asked = Time(0.0);
             let began = Instant::now();
             let purged = GtidSet::new();
-            marks.add(Probe { asked, began, clock, end: at(end), maria_gtids: None, purged, has_upstream: false });
+            marks.add(Probe {
+                asked,
+                began,
+                load_time: 0,
+                clock,
+                end: at(end),
+                maria_gtids: None,
+                purged,
+                has_upstream: false,
+            });
         }
         marks.pass(&at(150), &at(150).into(), None, 1);
         marks.pass(&at(299), &at(299).into(), Some(17), 2);

@@ -80,6 +80,11 @@ impl<K: Copy + Ord + Send + 'static, T: Send + 'static> Steps<K, T> {
         }
     }
 
+    /// The number of steps that run or wait.
+    pub(crate) fn len(&self) -> usize {
+        self.all.len()
+    }
+
     pub(crate) fn is_running(&self, target: K) -> bool {
         self.all.get(&target).is_some_and(|attempt| attempt.running.is_some())
     }

@@ -75,7 +75,7 @@ impl Topology {
         notes: &mut TableNotes,
     ) -> Option<TargetOffset> {
         notes.created_at = Some(table.time);
-        notes.partitions = Some(Box::default());
+        notes.partitions = Some(Box::new(table.partitions.clone()));
         notes.is_swapped_out = table.former_targets().iter().any(|former| former.stays);
 
         if let EarlierRows::InDoris(former) = &table.rows {
@@ -117,7 +117,13 @@ impl Topology {
         }
 
         let (from, is_renamed) = match beginning.of(&sink) {
-            Begins::WithSnapshot => return false,
+            Begins::WithSnapshot => {
+                let has_missed_changes = matches!(&table.rows, EarlierRows::InDoris(it) if it.has_stopped_history);
+                if has_missed_changes && destination.mode.is_history() {
+                    notes.target_mut(&sink).add_gap(GapCause::Unread, self.sequence);
+                }
+                return false;
+            }
             Begins::Empty => (None, false),
             Begins::AsRenamed(former) => (Some(former), true),
             // Kept rows could have higher sequence numbers than the copies.

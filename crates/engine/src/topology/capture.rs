@@ -551,7 +551,6 @@ impl Topology {
         }
         // The rows of a full table scan can have lower sequence numbers than the last marker.
         notes.marked_at = None;
-        self.judge_histories(name, &mut notes);
         self.source_mut(name)?.notes = notes;
 
         let is_preexisting = self.preexisting.remove(name) && renewal.is_none();

@@ -141,7 +141,11 @@ impl Topology {
         Ok(leftovers)
     }
 
-    fn set_schema(&mut self, schema: Arc<TableSchema>, needs_full_scan: Option<bool>) -> Result<(), RunError> {
+    pub(super) fn set_schema(
+        &mut self,
+        schema: Arc<TableSchema>,
+        needs_full_scan: Option<bool>,
+    ) -> Result<(), RunError> {
         let name = QualifiedName::of(&schema);
         let CaptureState::Captured { schema: known, needs_full_scan: was } = &mut self.source_mut(&name)?.state else {
             return Err(impossible(format_args!("{name} has a new schema, and is not captured")));
@@ -162,7 +166,10 @@ impl Topology {
 
     /// Warns of the quarantined targets that could resume until this schema change.
     fn report_missed_change(&self, name: &QualifiedName) -> Result<(), RunError> {
-        for (_, target) in self.targets_of(self.source(name)?).filter(|(no, _)| self.resumable(*no).is_some()) {
+        for (_, target) in self
+            .targets_of(self.source(name)?)
+            .filter(|(no, _)| self.resumable(*no).is_some_and(|stop| stop.schema.is_none()))
+        {
             tracing::warn!(
                 table = %target.name,
                 "this quarantined target misses a schema change, and can no longer resume from the binlog. \
@@ -196,7 +203,6 @@ impl Topology {
         }
 
         self.report_missed_change(&name)?;
-        self.judge_histories(&name, &mut notes);
         // At startup, only the settings change.
         let is_starting = !self.started;
         let source = self.source_mut(&name)?;
@@ -207,7 +213,7 @@ impl Topology {
         if is_starting {
             notes.forbid_resuming_until_undone(TableNotes::SCHEMA_CHANGED);
         } else {
-            notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
+            notes.miss_schema_change();
         }
 
         let before = core::mem::replace(&mut source.notes, notes);
@@ -279,7 +285,7 @@ impl Topology {
         }
         let mut update = self.build_update(&name, plans.iter().map(|(no, plan)| (*no, Some(plan.state.clone()))))?;
         for target in &mut update.targets {
-            if target.altering.as_ref().is_some_and(|change| change.steps.iter().any(Step::is_fill)) {
+            if target.altering.as_ref().is_some_and(Altering::fills) {
                 target.last = Some(context.sequence.saturating_sub(1));
             }
         }

@@ -4,16 +4,20 @@
 //! |---|---|
 //! | It is stored in the table's notes, and follows later renames | rows stay under a name that the source no longer has |
 //! | It stays there while the table can still catch up | the table's last changes are lost |
+//! | A table whose quarantined history can still resume waits before it | the history loses changes that the binlog has |
 //! | Otherwise it is applied before either name is captured again | rows show twice |
 //! | If kept rows would then lack changes permanently, it waits for a `resync` | they are wrong, and nothing says so |
 //! | It does not wait if a new table takes those rows out of the target | a live table stops for changes that nobody can recover |
 
 use super::event::Description;
 use super::{Policy, Topology};
+use crate::checkpoint::new_table::{EarlierRows, NewTable};
 use crate::checkpoint::parking::Departed;
+use crate::checkpoint::resume::Stop;
 use crate::config::{Drops, Reloads, Reread};
 use crate::error::RunError;
 use crate::name::QualifiedName;
+use crate::notice::NoticeKind;
 use crate::text::advice::argument;
 
 impl Topology {
@@ -27,6 +31,24 @@ impl Topology {
 
     pub(crate) fn departures(&self) -> impl Iterator<Item = (&QualifiedName, &Departed)> {
         self.departed.iter().filter_map(|name| Some((name, self.departure(name)?)))
+    }
+
+    /// The quarantined and paused targets that must resume before their table is dropped, renamed or replaced.
+    pub(crate) fn awaited_by_departure(&self, name: &QualifiedName) -> impl Iterator<Item = &Stop> + use<'_> {
+        self.resumable_of(name).filter(|stop| stop.is_paused || self.is_history(stop.target))
+    }
+
+    /// Whether a table has stopped before its departure, until one of its histories resumes.
+    pub(crate) fn awaits_history(&self, name: &QualifiedName) -> bool {
+        self.departure(name).is_some() && self.awaited_by_departure(name).any(|stop| !stop.is_paused)
+    }
+
+    /// The table whose quarantined history keeps `name` from being added or from catching up.
+    pub(crate) fn holder_of<'t>(&'t self, name: &'t QualifiedName) -> Option<&'t QualifiedName> {
+        let new = self.next_new_table(name).map(|(_, table)| table);
+        let former = new.and_then(|it| if let EarlierRows::Awaited(from) = &it.rows { Some(from) } else { None });
+        let candidates = [Some(name), former, new.and_then(NewTable::awaited_original)];
+        candidates.into_iter().flatten().find(|it| self.awaits_history(it))
     }
 
     /// The departures that no cursor will reach any more.
@@ -89,6 +111,8 @@ impl Topology {
             "the last changes of the dropped table were not read, so a dated table with its rows lacks them. Replication \
              continues with the new table of this name"
         );
+        let text = "the dated table of a dropped table lacks its last changes, which could not be read";
+        self.announce(NoticeKind::Difference, name, text);
         self.note_departure(name, Box::new(Departed { has_unread_changes: false, is_name_reused: true, ..departed }))
     }
 

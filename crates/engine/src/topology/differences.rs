@@ -15,7 +15,7 @@ use crate::error::RunError;
 use crate::notice::NoticeKind;
 
 /// Records what a comparison has found. Returns whether the user has to learn of it.
-fn record(comparison: &mut Comparison, found: Found, is_final: bool, sequence: i64) -> bool {
+fn record(comparison: &mut Comparison, mut found: Found, is_final: bool, sequence: i64) -> bool {
     let is_new = match &mut comparison.difference {
         Some(known) if known.is_accepted && found.is_within(&known.found) => {
             // A key that has become equal is no longer excused.
@@ -23,6 +23,11 @@ fn record(comparison: &mut Comparison, found: Found, is_final: bool, sequence: i
                 known.found = found;
             }
             return false;
+        }
+        // Neither range has all of the difference.
+        Some(known) if found.range.is_some() && known.found.range != found.range && !found.is_within(&known.found) => {
+            found = Found { range: None, is_partial: true, remedy: Remedy::Repair, ..found };
+            known.is_accepted
         }
         Some(known) if !known.is_accepted && (!is_final || known.found == found) => return false,
         Some(known) => known.is_accepted,
@@ -49,6 +54,7 @@ impl Topology {
 
         let mut after = before.clone();
         let is_equal = matches!(compared.result, ComparedAs::Equal);
+        let is_resolved = is_equal || matches!(compared.result, ComparedAs::Repaired);
         let is_final = !matches!(compared.result, ComparedAs::DiffersSoFar(_));
         match (compared.result, ended) {
             (ComparedAs::Equal | ComparedAs::Repaired, _) => {
@@ -96,17 +102,22 @@ impl Topology {
             return Ok(());
         }
 
-        // If the cause of the doubt has left the table's rows alone, its histories are as right as they were.
-        let histories = self.targets_of(self.source(&name)?).filter(|(_, it)| is_equal && it.mode.is_history());
-        let histories = Vec::from_iter(histories.map(|(_, it)| it.name.clone()));
+        let histories = if is_resolved && ended.is_some() { compared.histories.iter() } else { [].iter() };
+        let histories = Vec::from_iter(histories.filter_map(|no| Some(self.destination(*no).ok()?.name.clone())));
         self.change_notes(&name, |notes| {
-            notes.target_mut(&table).comparison = after;
             for history in &histories {
                 let comparison = &mut notes.target_mut(history).comparison;
-                if ended.is_some() && comparison.doubt.map(|it| it.id) == compared.doubt {
-                    comparison.dismiss_doubt();
+                if comparison.doubt.map(|it| it.id) == compared.doubt {
+                    if is_equal {
+                        comparison.dismiss_doubt()
+                    } else {
+                        comparison.confirm_doubt()
+                    }
+                    // Statements that came during the comparison raise the next doubt in both.
+                    comparison.doubt = comparison.doubt.map(|own| after.doubt.unwrap_or(own));
                 }
             }
+            notes.target_mut(&table).comparison = after;
         })
     }
 
@@ -139,6 +150,7 @@ mod tests {
 
     fn found(hashes: &[u32]) -> Found {
         Found {
+            range: None,
             count: hashes.len() as u64,
             is_partial: false,
             keys: Vec::new(),

@@ -6,7 +6,7 @@
 //! | A doubt is stored before the position passes its cause | a crash leaves wrong rows behind a green status |
 //! | A new doubt replaces the ID of the old one | a pass that has already read the range ends it |
 //! | A rebuild keeps the old rows, unless it has the same keys | Doris loses the only copy of rows that the source has lost |
-//! | A history's doubt ends only if its own comparison needed no repair | the history lacks a repaired change, without a warning |
+//! | A history's doubt ends only with a [correction](super::corrections) | the history lacks a repaired change |
 
 use std::collections::BTreeMap;
 
@@ -34,11 +34,10 @@ fn raise(notes: &mut TableNotes, targets: &[(QualifiedName, bool)], doubt: Doubt
     }
 }
 
-/// Like [`raise`], but gives the histories a gap instead.
+/// Like [`raise`], and gives the histories a gap, because no correction brings back the single changes.
 fn raise_with_gap(notes: &mut TableNotes, targets: &[(QualifiedName, bool)], doubt: Doubt, gap: &str) {
-    let (histories, upserts): (Vec<_>, Vec<_>) = targets.iter().cloned().partition(|(_, is_history)| *is_history);
-    raise(notes, &upserts, doubt);
-    if !histories.is_empty() && !notes.gaps.iter().any(|known| known == gap) {
+    raise(notes, targets, doubt);
+    if targets.iter().any(|(_, is_history)| *is_history) && !notes.gaps.iter().any(|known| known == gap) {
         notes.gaps.push(gap.to_owned());
     }
 }
@@ -253,6 +252,10 @@ impl Topology {
             notes.comparison.confirm_doubt();
             // The binlog shows why cascades have removed rows.
             notes.has_doubted_rows |= doubt.cause != DoubtCause::Cascades;
+
+            if doubt.cause.extends_to_histories() {
+                self.doubt_histories(name, &[], doubt.cause)?;
+            }
 
             let cause = doubt.cause.text();
             if self.must_ask(name) {

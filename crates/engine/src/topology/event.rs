@@ -10,7 +10,7 @@ use super::{Beginning, NamingStatement};
 use crate::checkpoint::Missing;
 use crate::checkpoint::new_table::FormerTable;
 use crate::checkpoint::parking::{Departed, Parking};
-use crate::checkpoint::resume::ResumePoint;
+use crate::checkpoint::resume::{ResumePoint, SchemaVersion};
 use crate::checkpoint::{Acceptance, DoubtCause, Found};
 use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
 use crate::checkpoint::{Leftover, Overlap, Removal};
@@ -20,7 +20,7 @@ use crate::delivery::{SourceOffset, TargetNo, TargetOffset, TargetState, TxnId};
 use crate::name::ColumnPlace;
 use crate::name::QualifiedName;
 use crate::reason::StopReason;
-use crate::schema::partitions::{PartitionStatement, Partitions};
+use crate::schema::partitions::{PartitionStatement, Partitions, Scheme};
 use crate::schema::withheld::Undecided;
 
 /// The run's state that transitions can read.
@@ -271,6 +271,21 @@ impl Outcome {
     }
 }
 
+/// How the doubt of a history will end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Correction {
+    /// With that of an upsert target, whose repairs it gets.
+    ByComparison {
+        has_failed: bool,
+    },
+    BySnapshot,
+    /// By a snapshot, which cannot begin yet.
+    Later,
+    OnRequest,
+    /// At once, because the history is only a log of row events.
+    Needless,
+}
+
 /// What a comparison has shown about one target.
 #[derive(Clone, Debug)]
 pub(crate) struct Compared {
@@ -279,6 +294,8 @@ pub(crate) struct Compared {
     pub(crate) difference: Option<u64>,
     pub(crate) doubt: Option<u64>,
     pub(crate) result: ComparedAs,
+    /// The histories that have the same rows as the target, including its repairs.
+    pub(crate) histories: Vec<TargetNo>,
 }
 
 #[derive(Clone, Debug)]
@@ -324,6 +341,13 @@ pub(crate) enum TableEvent {
     /// The main cursor has read the first change of a new table.
     NewTableWritten(QualifiedName),
     NewTableDoubted(QualifiedName, DoubtCause),
+    /// A parked table has reached the transaction that creates the table `copy` with its definition.
+    OriginalReached {
+        copy: QualifiedName,
+        txn: TxnId,
+        definition: Option<Box<StoredTable>>,
+        scheme: Option<Box<Scheme>>,
+    },
     /// A captured table has reached the transaction that renames it.
     HandedOver {
         to: QualifiedName,
@@ -494,8 +518,17 @@ pub(crate) enum TableEvent {
     CascadesMissed(TargetNo),
     /// The mirror of a table without a key differs from its source.
     MirrorDiffers(TargetNo),
-    /// A foreign key cascade may have changed rows of this table. Its histories do not get such changes.
-    HistoriesMissedCascade(QualifiedName, Vec<TargetNo>),
+    /// Rows of this table may have changed without row events, and only the `served` histories get them.
+    HistoriesDoubted {
+        table: QualifiedName,
+        served: Vec<TargetNo>,
+        cause: DoubtCause,
+    },
+    HistoryReviewed(TargetNo, Correction),
+    /// A statement is about to change this schema, which quarantined histories need in order to resume.
+    SchemaEnds(Box<SchemaVersion>),
+    /// A quarantined target is about to resume with its own schema. The table's other targets are committed at this one.
+    TakesTurn(TargetNo, Box<SchemaVersion>),
     /// Doris does not accept a target's loads. A resync of its table would wait for them.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),

@@ -94,6 +94,7 @@ impl Topology {
         // failure recurs during the next startup, the target is quarantined.
         !self.started
             || matches!(cause, FailureScope::Decision | FailureScope::Rejection)
+            || self.all_resumable().any(|stop| stop.is_paused)
             || self.targets.keys().any(|no| is_spared(no) && !self.is_feed(*no) && self.gate(*no).takes_rows())
             || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
     }

@@ -8,7 +8,7 @@
 
 use super::event::{Context, FailureScope, TargetFailure};
 use super::{Destination, SourceTable, Topology};
-use crate::checkpoint::{Difference, Doubt, FaultCause, GapCause, Missing, Severity, Suspect};
+use crate::checkpoint::{Difference, Doubt, GapCause, Missing, Suspect};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::name::{ColumnPlace, QualifiedName};
@@ -27,7 +27,7 @@ pub(crate) enum Lack<'t> {
     Equality(&'t Difference),
     /// Perhaps nothing: this upsert target was not compared since its table may have changed without row events.
     Doubted(Doubt),
-    /// The same for a history, which cannot be compared with the source.
+    /// The query for a history's current rows may be wrong, until it is corrected.
     HistoryDoubted(Doubt),
     /// The cascades of foreign keys in these tables, whose definitions the source user cannot read.
     HiddenKeys(&'t [QualifiedName]),
@@ -35,15 +35,11 @@ pub(crate) enum Lack<'t> {
     HiddenObject(&'t Suspect),
     /// Doris cannot store some values of this column.
     Values(&'t str, &'t Missing),
-    /// A history lacks the rows that EXCHANGE PARTITION added.
-    ExchangedRows,
     /// A history lacks the changes of skipped binlogs, up to this point.
     SkippedBinlogs {
         end: &'t str,
         is_accepted: bool,
     },
-    /// A history has every logged change, but the query for its current rows can differ from the source.
-    CurrentRows(&'t FaultCause, Severity),
 }
 
 impl Lack<'_> {
@@ -52,22 +48,21 @@ impl Lack<'_> {
         match self {
             Self::Equality(difference) => difference.is_accepted,
             Self::SkippedBinlogs { is_accepted, .. } => is_accepted,
-            Self::HistoryDoubted(_) | Self::HiddenObject(_) | Self::CurrentRows(_, Severity::Warning) => true,
+            Self::HiddenObject(_) => true,
             Self::Suspected
             | Self::Changes(_)
             | Self::Omitted(_)
             | Self::Doubted(_)
             | Self::HiddenKeys(_)
-            | Self::Values(..)
-            | Self::ExchangedRows
-            | Self::CurrentRows(..) => false,
+            | Self::HistoryDoubted(_)
+            | Self::Values(..) => false,
         }
     }
 
-    /// Whether a comparison that is due will decide it, without a command.
+    /// Whether a comparison or a correction that is due will decide it, without a command.
     pub(crate) const fn awaits_comparison(self) -> bool {
         match self {
-            Self::Doubted(doubt) => doubt.is_due(),
+            Self::Doubted(doubt) | Self::HistoryDoubted(doubt) => doubt.is_due(),
             other => matches!(other, Self::Suspected),
         }
     }
@@ -89,28 +84,28 @@ impl SourceTable {
 
         let comparison = &notes.target(&target.name).comparison;
         let difference = comparison.difference.as_ref().map(Lack::Equality);
-        let doubt = comparison.doubt.map(if target.mode.is_history() { Lack::HistoryDoubted } else { Lack::Doubted });
+        let doubt = if target.mode.is_history() {
+            let mut of_others = notes.targets.iter().filter_map(|(_, it)| it.comparison.doubt);
+            comparison
+                .doubt
+                .or_else(|| of_others.find(|it| it.cause.extends_to_histories() && it.is_due()))
+                .map(Lack::HistoryDoubted)
+        } else {
+            comparison.doubt.map(Lack::Doubted)
+        };
 
         let of_history = match notes.gaps.last() {
             _ if !target.mode.is_history() || target.rebuild.is_some() => None,
-            _ if notes.history_lacks_rows => Some(Lack::ExchangedRows),
             Some(end) => {
                 Some(Lack::SkippedBinlogs { end, is_accepted: comparison.accepted_skip.as_ref() == Some(end) })
             }
             None => None,
         };
 
-        let fault = notes
-            .target(&target.name)
-            .history_faults
-            .worst()
-            .filter(|_| target.mode.is_history() && !target.has_last_step());
-        let current_rows = fault.map(|(cause, severity)| Lack::CurrentRows(cause, severity));
         let values = notes.target(&target.name).missing.open.iter().map(|(column, rows)| Lack::Values(column, rows));
-        let misses_cascades = target.mode.holds_current_rows() && !notes.hidden_keys.is_empty();
-        let cascades = misses_cascades.then(|| Lack::HiddenKeys(&notes.hidden_keys));
+        let cascades = (!notes.hidden_keys.is_empty()).then(|| Lack::HiddenKeys(&notes.hidden_keys));
         let omitted = notes.omitted.as_deref().map(Lack::Omitted);
-        let single = [omitted, confirmed, difference, cascades, suspected, doubt, of_history, current_rows];
+        let single = [omitted, confirmed, difference, cascades, suspected, doubt, of_history];
         single.into_iter().flatten().chain(values).chain(comparison.judged_suspects().map(Lack::HiddenObject))
     }
 }

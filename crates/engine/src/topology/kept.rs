@@ -141,12 +141,6 @@ impl Topology {
         }
 
         match step {
-            Some(Step::Create) => target.history_faults.new_table_created(),
-            Some(Step::Replace) if mode.is_history() => target.history_faults.replaced(),
-            Some(Step::Replace | Step::Sweep | Step::Reset | Step::Mark(_)) => target.history_faults.clear(),
-            _ => {}
-        }
-        match step {
             Some(Step::Adopt) => target.is_unprepared = false,
             // The old table of a rebuild has the column until its feed drops it.
             Some(Step::Drop { name }) if mode.holds_current_rows() && rebuild.is_none() => {

@@ -39,6 +39,7 @@ mod capture;
 mod cause;
 mod change;
 mod check;
+mod corrections;
 mod departure;
 mod differences;
 mod doubts;
@@ -70,6 +71,7 @@ mod retry;
 mod retry_tests;
 mod review;
 mod rewrite;
+mod schema_turns;
 mod shadows;
 mod shard;
 mod start;
@@ -82,8 +84,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(crate) use cause::MUST_ASK;
 pub(crate) use event::{
-    AllCommitted, Barrier, Compared, ComparedAs, Context, Described, Description, FailureScope, NewTarget, NextNumbers,
-    NotCreated, Origin, Outcome, Planned, TableAction, TableEvent, TargetFailure, TargetPlan,
+    AllCommitted, Barrier, Compared, ComparedAs, Context, Correction, Described, Description, FailureScope, NewTarget,
+    NextNumbers, NotCreated, Origin, Outcome, Planned, TableAction, TableEvent, TargetFailure, TargetPlan,
 };
 pub(crate) use gaps::Lack;
 pub(crate) use names::{dated_prefix, is_copy_by_other};
@@ -231,6 +233,8 @@ pub(crate) struct Topology {
     doubt_changes: u64,
     /// The targets in doubt that a comparison could not repair, each with the reason.
     differing: BTreeMap<QualifiedName, BTreeMap<TargetNo, &'static str>>,
+    /// The histories in doubt that get a marker and a snapshot at the next barrier.
+    restating: BTreeSet<TargetNo>,
     /// Targets whose stored state must be rewritten at startup. `stale_refusals` says the same of the list of refused
     /// tables.
     outdated: BTreeSet<TargetNo>,
@@ -290,6 +294,9 @@ impl Topology {
             TableEvent::Naming(statement) => self.apply_naming(*statement),
             TableEvent::NewTableWritten(name) => self.change_new_table(&name, |it| it.has_changes = true),
             TableEvent::NewTableDoubted(name, cause) => self.doubt_new_tables(&name, cause),
+            TableEvent::OriginalReached { copy, txn, definition, scheme } => {
+                self.original_reached(&copy, &txn, definition, scheme.map(|it| *it));
+            }
             TableEvent::HandedOver { to, txn, definition, former } => self.handed_over(&to, &txn, definition, former),
             TableEvent::Appeared(name) => self.appeared(&name),
             TableEvent::Vanished(name) => self.vanished(&name, context)?,
@@ -351,9 +358,12 @@ impl Topology {
             TableEvent::ValuesChanged(it) => self.values_changed(&it.0, &it.1)?,
             TableEvent::TargetDoubted(target, cause) => self.doubt_target(target, cause)?,
             TableEvent::Stuck(tables) => self.stuck = tables,
+            TableEvent::SchemaEnds(version) => self.schema_ends(&version)?,
+            TableEvent::TakesTurn(target, present) => self.take_turn(target, &present, context)?,
             TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,
             TableEvent::MirrorDiffers(target) => self.mirror_differs(target)?,
-            TableEvent::HistoriesMissedCascade(table, served) => self.histories_missed_cascade(&table, &served)?,
+            TableEvent::HistoriesDoubted { table, served, cause } => self.doubt_histories(&table, &served, cause)?,
+            TableEvent::HistoryReviewed(target, correction) => self.history_reviewed(target, correction)?,
             TableEvent::GapConfirmed { table, id } => self.confirm_gap(&table, id)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,
@@ -554,6 +564,7 @@ impl Topology {
                 self.requests.contains_key(name)
                     || self.differing.contains_key(name)
                     || self.has_drops_to_settle(name)
+                    || source.targets.iter().any(|no| self.awaits_restatement(*no))
                     || self.targets_of(source).any(|(_, d)| d.interrupted || d.retry_due)
             }
             _ => true,
@@ -621,6 +632,7 @@ impl Topology {
     /// Makes an update durable, with the feeds that it begins. Then drops the tables of the rebuilds that it abandons.
     fn store_update(&mut self, mut update: TableUpdate) {
         self.note_emptied(&mut update);
+        self.end_doubts_of_restarted(&mut update);
 
         let name = update.name.clone();
         let feeds = core::mem::take(&mut self.new_feeds);

@@ -14,16 +14,19 @@ pub(crate) fn rebuild_prefix(pipeline: u64, table: &str) -> String {
     format!("ms_new_{pipeline:016x}_{:016x}_", name_hash(table))
 }
 
-/// The one table of a pipeline and database that the abandoned `work_table` replaces if it cannot be dropped.
-pub(crate) fn abandoned_name(work_table: &str) -> String {
-    let pipeline = work_table.split('_').nth(2).unwrap_or_default();
-    format!("ms_new_{pipeline}_abandoned")
+/// The one table of a pipeline and database that an abandoned work table replaces if it cannot be dropped.
+pub(crate) fn abandoned_name(pipeline: u64) -> String {
+    format!("ms_new_{pipeline:016x}_abandoned")
+}
+
+/// The pipeline that has created the new table of a rebuild.
+pub(crate) fn pipeline_of(work_table: &str) -> Option<u64> {
+    u64::from_str_radix(work_table.split('_').nth(2)?, 16).ok()
 }
 
 /// Whether a pipeline other than `own` fills the table `name` to replace `table`.
 pub(crate) fn is_copy_by_other(name: &str, table: &str, own: u64) -> bool {
-    let pipeline = name.split('_').nth(2).and_then(|id| u64::from_str_radix(id, 16).ok());
-    pipeline.is_some_and(|pipeline| pipeline != own && name.starts_with(&rebuild_prefix(pipeline, table)))
+    pipeline_of(name).is_some_and(|pipeline| pipeline != own && name.starts_with(&rebuild_prefix(pipeline, table)))
 }
 
 /// Generates a unique name for a rebuild's new table, so that a delayed statement in Doris cannot affect a later

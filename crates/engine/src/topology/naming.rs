@@ -4,7 +4,9 @@ use crate::checkpoint::new_table::{Definition, FormerTarget};
 use crate::delivery::{SourceOffset, TxnId};
 use crate::name::QualifiedName;
 use crate::schema::ddl::LoggedStatement;
+use crate::schema::ddl::partitions::PartitionChange;
 use crate::schema::lineage::Ancestry;
+use crate::schema::partitions::Scheme;
 
 /// A statement that the main cursor has read.
 #[derive(Clone, Debug)]
@@ -29,6 +31,7 @@ pub(crate) enum NameChange {
     /// With `may_exist`, the statement is also logged if it does nothing.
     Created {
         definition: Option<Definition>,
+        scheme: Option<Scheme>,
         may_exist: bool,
     },
     /// The table comes from this name. Without one, it has changed on the way.
@@ -40,6 +43,8 @@ pub(crate) enum NameChange {
     Left(Option<QualifiedName>),
     /// Its definition changes.
     Altered(Option<LoggedStatement>),
+    /// Its partitions change, or the names of its columns.
+    Repartitioned(Option<PartitionChange>, Vec<(String, String)>),
     Truncated,
     /// It gets rows that no row event shows.
     Filled,

@@ -8,13 +8,15 @@
 //! | The records are stored with the transactions that they reflect | a restart adds a table twice |
 //! | Tables with the same name are added in order, each after the previous one has left | a history misses a table |
 //! | A renamed table waits until its former targets have reached the statement, unless they have stopped | it lacks their last changes, or waits indefinitely |
+//! | So does the copy of a parked table's definition | the second swap of a backlog leaves a gap in the history |
 //! | A record is given up if the table has rows or a definition that the binlog does not tell | rows are missing |
+//! | A renamed shard catches up with its rows and its `DROP`; any other statement gives its record up | if it is dropped early, its kept rows lack changes |
 //! | A table that has no history and was dropped within a day is skipped, if another one has its name | a backlog of scratch tables takes hours |
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{NameChange, NamingStatement, SourceTable, Topology};
-use crate::checkpoint::new_table::{EarlierRows, FirstDefinition, FormerTable, NewTable};
+use crate::checkpoint::new_table::{Definition, EarlierRows, FirstDefinition, FormerTable, NewTable};
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DoubtCause, GapCause, StoredTable, TableWrite};
 use crate::delivery::{SourceOffset, TxnId};
@@ -22,6 +24,7 @@ use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::schema::ddl::partitions::DAY;
 use crate::schema::lineage::Ancestry;
+use crate::schema::partitions::{PartitionStatement, Partitions, Scheme};
 
 /// The most statements that are kept for the definition of one table.
 const ALTERS: usize = 100;
@@ -31,8 +34,8 @@ pub(super) struct NewTables {
     by_name: BTreeMap<QualifiedName, BTreeMap<u64, NewTable>>,
     last_id: u64,
     passed: Option<SourceOffset>,
-    /// The names with a table that comes from another name.
-    renamed: BTreeSet<QualifiedName>,
+    /// The names with a table that gets its rows or its definition from another name.
+    derived: BTreeSet<QualifiedName>,
     /// The names that this run has seen a table lose, while the topology may still know them.
     vacated: BTreeSet<QualifiedName>,
     /// The changes that are not stored yet.
@@ -44,13 +47,14 @@ impl NewTables {
         self.by_name.get(name).into_iter().flatten().map(|(id, table)| (*id, table))
     }
 
-    fn all_renamed(&self) -> impl Iterator<Item = (u64, &NewTable)> {
-        self.renamed.iter().flat_map(|name| self.of(name))
+    fn all_derived(&self) -> impl Iterator<Item = (u64, &NewTable)> {
+        self.derived.iter().flat_map(|name| self.of(name))
     }
 
     fn insert(&mut self, id: u64, table: NewTable) {
-        if matches!(table.rows, EarlierRows::Awaited(_) | EarlierRows::InDoris(_)) {
-            self.renamed.insert(table.name.clone());
+        let is_renamed = matches!(table.rows, EarlierRows::Awaited(_) | EarlierRows::InDoris(_));
+        if is_renamed || table.awaited_original().is_some() {
+            self.derived.insert(table.name.clone());
         }
         self.last_id = self.last_id.max(id);
         self.by_name.entry(table.name.clone()).or_default().insert(id, table);
@@ -65,7 +69,7 @@ impl NewTables {
         let table = all.remove(&id);
         if all.is_empty() {
             self.by_name.remove(name);
-            self.renamed.remove(name);
+            self.derived.remove(name);
         }
         table
     }
@@ -108,7 +112,17 @@ impl Topology {
 
     /// Whether a statement about this name concerns a new table, which applies it when it catches up.
     pub(crate) fn is_of_new_table(&self, name: &QualifiedName, txn: &TxnId) -> bool {
-        self.new_tables.of(name).any(|(_, table)| table.txn != *txn && !table.at.contains(txn))
+        self.named_before(name, txn).any(|table| table.rows != EarlierRows::OfShard)
+    }
+
+    /// The same for a renamed shard. Of the statements that the main cursor passes, it applies only its DROP.
+    pub(crate) fn is_of_renamed_shard(&self, name: &QualifiedName, txn: &TxnId) -> bool {
+        self.named_before(name, txn).any(|table| table.rows == EarlierRows::OfShard)
+    }
+
+    fn named_before(&self, name: &QualifiedName, txn: &TxnId) -> impl Iterator<Item = &NewTable> {
+        let tables = self.new_tables.of(name).map(|(_, table)| table);
+        tables.filter(move |table| table.txn != *txn && !table.at.contains(txn))
     }
 
     /// The positions from which the new tables will catch up.
@@ -124,7 +138,7 @@ impl Topology {
     pub(super) fn awaited_former_targets(
         &self,
     ) -> impl Iterator<Item = (&QualifiedName, &crate::checkpoint::new_table::FormerTarget)> {
-        self.new_tables.all_renamed().flat_map(|(_, it)| it.former_targets().iter().map(|target| (&it.name, target)))
+        self.new_tables.all_derived().flat_map(|(_, it)| it.former_targets().iter().map(|target| (&it.name, target)))
     }
 
     /// JSON Lines and an atomic database need their tables at one position.
@@ -174,6 +188,7 @@ impl Topology {
         statement: &NamingStatement,
     ) {
         let is_shadow = self.is_shadow(name);
+        let is_renamed_shard = self.present_new_table(name).is_some_and(|it| it.rows == EarlierRows::OfShard);
         let new = |definition, rows| NewTable {
             is_shadow,
             name: name.clone(),
@@ -181,6 +196,7 @@ impl Topology {
             time: statement.time,
             at: if statement.has_rows { statement.before.clone() } else { statement.after.clone() },
             definition,
+            partitions: Partitions::default(),
             rows,
             ancestry: ancestry.clone(),
             has_changes: statement.has_rows,
@@ -191,14 +207,19 @@ impl Topology {
 
         match change {
             NameChange::Created { may_exist: true, .. } if self.is_in_use(name) => {}
-            NameChange::Created { definition, may_exist } => {
+            NameChange::Created { definition, scheme, may_exist } => {
                 // A table without privileges can be unknown here, unless the binlog has shown its DROP.
                 let was_dropped = self.new_tables.of(name).next().is_some() || self.sources.contains_key(name);
                 let doubt = (*may_exist && !was_dropped).then_some(DoubtCause::ConditionalCreate);
-                self.add_new_table(NewTable { doubt, ..new(definition.clone(), EarlierRows::None) });
+                let partitions = Partitions { scheme: if doubt.is_none() { scheme.clone() } else { None }, at: None };
+                self.add_new_table(NewTable { doubt, partitions, ..new(definition.clone(), EarlierRows::None) });
             }
-            // A merged table moves the rows of a shard to its new name by itself.
-            NameChange::RenamedFrom { .. } if is_shadow || self.is_routed_to_merged_table(name) => {}
+            NameChange::RenamedFrom { .. } if is_shadow => {}
+            NameChange::RenamedFrom { from, definition } if self.is_routed_to_merged_table(name) => {
+                if from.is_some() {
+                    self.add_new_table(new(definition.clone(), EarlierRows::OfShard));
+                }
+            }
             NameChange::RenamedFrom { from, definition } => {
                 let rows = from.clone().map_or(EarlierRows::InSource, EarlierRows::Awaited);
                 self.add_new_table(new(definition.clone(), rows));
@@ -215,9 +236,11 @@ impl Topology {
                 };
                 self.end_new_table(name, end);
             }
+            NameChange::Altered(_) | NameChange::Repartitioned(..) | NameChange::Truncated if is_renamed_shard => {
+                self.give_up_present(name);
+            }
             NameChange::Altered(alter) => self.change_present(name, |table| {
-                let is_blank = matches!(table.rows, EarlierRows::None | EarlierRows::InSource) && !table.has_changes;
-                if !is_blank {
+                if !table.is_blank() {
                     table.is_altered = true;
                     return;
                 }
@@ -230,12 +253,23 @@ impl Topology {
                     None => table.definition = None,
                 }
             }),
-            NameChange::Truncated => self.change_present(name, |table| table.has_changes = true),
-            NameChange::Filled => {
-                if let Some((id, _)) = self.present(name) {
-                    self.replace_new_table(name, id, None);
+            NameChange::Repartitioned(change, renames) => self.change_present(name, |table| {
+                if !table.is_blank() {
+                    // Its catch-up applies the statement.
+                    table.has_changes = true;
+                    return;
                 }
-            }
+
+                let txn = statement.txn.clone();
+                let after = statement.after.clone();
+                table.partitions.rename(renames);
+                match change.clone() {
+                    Some(change) => drop(table.partitions.apply(&PartitionStatement { change, txn, after })),
+                    None => table.partitions.at = Some(after),
+                }
+            }),
+            NameChange::Truncated => self.change_present(name, |table| table.has_changes = true),
+            NameChange::Filled => self.give_up_present(name),
             NameChange::CollationLost => {
                 for (id, mut table) in self.cloned_new_tables(name) {
                     if let Some(FirstDefinition::Statement { is_collation_lost, .. }) =
@@ -293,12 +327,19 @@ impl Topology {
 
     fn end_new_table(&mut self, name: &QualifiedName, end: Departed) {
         let Some((id, table)) = self.present(name) else { return };
-        let has_nothing_new = !table.has_changes && (end.is_dropped || table.rows == EarlierRows::InSource);
+        let needs_no_rows = end.is_dropped && table.rows != EarlierRows::OfShard || table.rows == EarlierRows::InSource;
+        let has_nothing_new = !table.has_changes && needs_no_rows;
         let is_cancelled = table.is_shadow && (end.is_dropped || !table.has_changes);
         let is_renamed_shard = !end.is_dropped && self.is_routed_to_merged_table(name);
 
         let ended = NewTable { end: Some(end), ..table.clone() };
         self.replace_new_table(name, id, (!has_nothing_new && !is_cancelled && !is_renamed_shard).then_some(ended));
+    }
+
+    fn give_up_present(&mut self, name: &QualifiedName) {
+        if let Some((id, _)) = self.present(name) {
+            self.replace_new_table(name, id, None);
+        }
     }
 
     fn change_present(&mut self, name: &QualifiedName, change: impl FnOnce(&mut NewTable)) {
@@ -330,7 +371,13 @@ impl Topology {
             self.new_tables.insert(id, table.clone());
         }
 
-        let described = |it: &NewTable| NewTable { has_changes: false, doubt: None, ..it.clone() };
+        if is_next && table.is_none() && before.as_ref().is_some_and(|it| it.is_shadow && it.has_changes) {
+            self.drop_unused_work_tables(name);
+        }
+
+        let partitions = Partitions::default;
+        let described =
+            |it: &NewTable| NewTable { has_changes: false, doubt: None, partitions: partitions(), ..it.clone() };
         let is_outdated = is_next && before.as_ref().map(described) != table.as_ref().map(described);
         if is_outdated && self.sources.get(name).is_some_and(|source| !source.is_captured()) {
             self.describe(name);
@@ -401,10 +448,38 @@ impl Topology {
         self.store_new_tables();
     }
 
+    pub(super) fn original_reached(
+        &mut self,
+        copy: &QualifiedName,
+        txn: &TxnId,
+        definition: Option<Box<StoredTable>>,
+        scheme: Option<Scheme>,
+    ) {
+        let Some((id, table)) = self.new_tables.of(copy).find(|(_, table)| table.txn == *txn) else { return };
+        let mut table = table.clone();
+
+        if table.awaited_original().is_some() {
+            let alters = table.definition.take().map(|it| it.alters).unwrap_or_default();
+            table.definition = definition.map(|first| Definition { first: FirstDefinition::Copied(first), alters });
+        }
+        if table.partitions == Partitions::default() && table.doubt.is_none() {
+            table.partitions.scheme = scheme;
+        }
+
+        self.replace_new_table(copy, id, Some(table));
+        self.store_new_tables();
+    }
+
+    /// Whether a catch-up will still bring a table with this name to the transaction.
+    pub(crate) fn will_catch_up_with(&self, name: &QualifiedName, txn: &TxnId) -> bool {
+        self.parking(name).is_some() && self.will_reach(name, txn) || self.is_of_new_table(name, txn)
+    }
+
     /// Whether the table with the name `from` will still reach the transaction that renames it.
     pub(super) fn will_reach(&self, from: &QualifiedName, txn: &TxnId) -> bool {
         let is_running = |source: &SourceTable| {
-            self.is_served(source) && source.notes.since.as_ref().is_none_or(|since| !since.contains(txn))
+            (self.is_served(source) || self.awaited_by_departure(from).next().is_some())
+                && source.notes.since.as_ref().is_none_or(|since| !since.contains(txn))
         };
         match self.sources.get(from).filter(|source| source.is_captured()) {
             Some(source) => is_running(source),
@@ -431,11 +506,20 @@ impl Topology {
         let is_in_vain = |table: &NewTable| match &table.rows {
             EarlierRows::Awaited(from) => (from == name || table.name == *name) && !self.will_reach(from, &table.txn),
             EarlierRows::InDoris(_) => table.name == *name && is_stopped(name),
-            EarlierRows::None | EarlierRows::InSource => false,
+            EarlierRows::None | EarlierRows::InSource | EarlierRows::OfShard => false,
         };
-        let in_vain = self.new_tables.all_renamed().filter(|(_, table)| is_in_vain(table));
+        let in_vain = self.new_tables.all_derived().filter(|(_, table)| is_in_vain(table));
         for (id, table) in Vec::from_iter(in_vain.map(|(id, table)| (id, table.clone()))) {
             self.replace_new_table(&table.name.clone(), id, Some(NewTable { rows: EarlierRows::InSource, ..table }));
+        }
+
+        let lacks_original = |table: &NewTable| {
+            let original = table.awaited_original().filter(|original| *original == name || table.name == *name);
+            original.is_some_and(|original| !self.will_catch_up_with(original, &table.txn))
+        };
+        let undefined = self.new_tables.all_derived().filter(|(_, table)| lacks_original(table));
+        for (id, table) in Vec::from_iter(undefined.map(|(id, table)| (id, table.clone()))) {
+            self.replace_new_table(&table.name.clone(), id, Some(NewTable { definition: None, ..table }));
         }
         self.store_new_tables();
 

@@ -31,6 +31,11 @@ impl Topology {
         self.sources.values().flat_map(|source| source.notes.stops()).filter_map(|stop| self.resumable(stop.target))
     }
 
+    /// The tables that have or had a quarantined target.
+    pub(crate) fn quarantined_sources(&self) -> impl Iterator<Item = &QualifiedName> {
+        self.sources.iter().filter(|(_, source)| source.notes.stops().next().is_some()).map(|(name, _)| name)
+    }
+
     pub(crate) fn resumable_of(&self, table: &QualifiedName) -> impl Iterator<Item = &Stop> + use<'_> {
         self.sources.get(table).into_iter().flat_map(|source| &source.targets).filter_map(|no| self.resumable(*no))
     }
@@ -143,6 +148,7 @@ impl Topology {
             missed_cascades: false,
             is_paused: false,
             is_after_request: is_requested,
+            schema: None,
         });
         Ok(())
     }
@@ -245,6 +251,7 @@ impl Topology {
 
         for own in notes.stops_mut().filter(|own| own.target == no) {
             own.resuming = Resuming::Done;
+            own.schema = None;
         }
 
         let mut update = self.build_update(&name, [(no, Some(state.clone()))])?;

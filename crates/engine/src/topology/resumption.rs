@@ -7,7 +7,7 @@ use super::cause::MUST_ASK;
 use super::event::Description;
 use super::state::Destination;
 use crate::checkpoint::{
-    DetachedTable, FaultCause, Marker, Quarantine, Request, Step, TableNotes, Trigger, Unfinished,
+    DetachedTable, DoubtCause, Marker, Quarantine, Request, Step, TableNotes, Trigger, Unfinished,
 };
 use crate::config::{Drops, Reloads, SchemaPolicy};
 use crate::name::QualifiedName;
@@ -64,8 +64,7 @@ impl Destination {
         notes: &mut TableNotes,
     ) {
         if marker.is_none() && has_rows {
-            let is_in_new_table = false;
-            notes.target_mut(&self.name).history_faults.add(FaultCause::MissingMarker, is_in_new_table);
+            notes.doubt(&self.name, DoubtCause::Statement);
         }
         self.alter(marker.map(Step::Mark).into_iter().chain([Step::Adopt]).collect(), trigger);
     }

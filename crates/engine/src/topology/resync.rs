@@ -200,6 +200,9 @@ impl Topology {
             }
             _ if self.request(&name).starts_over() => self.release_for_resync(&name, context),
             _ if self.differing.contains_key(&name) => self.rebuild_differing(&name, context),
+            _ if !self.requests.contains_key(&name) && source.targets.iter().any(|no| self.awaits_restatement(*no)) => {
+                self.restate_histories(&name, barrier, context)
+            }
             _ if !self.requests.contains_key(&name) && self.has_drops_to_settle(&name) => {
                 self.settle_drops(&name, barrier, context)
             }

@@ -12,9 +12,10 @@ use super::Topology;
 use crate::checkpoint::Removal;
 use crate::checkpoint::new_table::{FormerTable, FormerTarget, NewTable, ShadowRows};
 use crate::config::helper_names::original_of;
-use crate::config::shadows::work_table;
+use crate::config::shadows::{is_work_table, work_table};
 use crate::delivery::TxnId;
 use crate::name::QualifiedName;
+use crate::schema::partitions::Partitions;
 
 impl Topology {
     pub(crate) fn is_shadow(&self, name: &QualifiedName) -> bool {
@@ -46,7 +47,7 @@ impl Topology {
             self.is_shadow(name)
                 && self.sources.get(name).is_some_and(|source| !source.is_captured())
                 && self.removals.values().all(|it| it.shadow.as_ref().is_none_or(|rows| rows.original != *original))
-                && self.next_new_table(name).is_some_and(|(_, it)| ends_as_original(it))
+                && self.next_new_table(name).is_some_and(|(_, it)| ends_as_original(it) && !it.awaits_other_table())
         })
     }
 
@@ -59,7 +60,9 @@ impl Topology {
         for target in &former.targets {
             let notes = former.notes.target(&target.sink);
             if notes.is_plain() && notes.comparison.doubt.is_none() && former.notes.kept_up_to().is_none() {
-                let rows = ShadowRows { original: to.clone(), cut_over: cut_over.clone(), target: target.clone() };
+                let partitions = former.notes.partitions.as_deref().cloned().unwrap_or_default();
+                let rows =
+                    ShadowRows { original: to.clone(), cut_over: cut_over.clone(), target: target.clone(), partitions };
                 self.queue_removal(Removal::of_work_table(&former.name, &target.sink, Some(rows)));
             }
         }
@@ -69,6 +72,21 @@ impl Topology {
     pub(crate) fn shadow_rows(&self, target: &QualifiedName, cut_over: &TxnId) -> Option<&FormerTarget> {
         let of_target = self.removals.values().filter(|it| it.table == work_table(&it.source.table, target));
         of_target.filter_map(|it| it.shadow.as_deref()).find(|it| it.cut_over == *cut_over).map(|it| &it.target)
+    }
+
+    /// The partitions that a table has after the `cut_over`, if its shadow table was followed up to there.
+    pub(crate) fn shadow_partitions(&self, cut_over: &TxnId) -> Option<&Partitions> {
+        let mut offered = self.removals.values().filter_map(|it| it.shadow.as_deref());
+        offered.find(|it| it.cut_over == *cut_over).map(|it| &it.partitions)
+    }
+
+    /// Drops the work tables that may have been created for a shadow table which is not added after all.
+    pub(super) fn drop_unused_work_tables(&mut self, name: &QualifiedName) {
+        if self.sources.get(name).is_some_and(|source| !source.is_captured()) {
+            for route in self.routes_of(name).into_iter().filter(|route| is_work_table(&route.name)) {
+                self.queue_removal(Removal::of_work_table(name, &route.name, None));
+            }
+        }
     }
 
     /// Whether a work table is kept for an original that has yet to catch up with the cut-over.

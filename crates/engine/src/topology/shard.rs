@@ -96,8 +96,9 @@ impl Topology {
     ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let statement = trigger.as_str();
-        if self.is_restated(no)? && !self.may_restate(&name) {
-            return self.continue_with_fault(no, context);
+        if self.is_restated(no)? {
+            self.doubt_target(no, crate::checkpoint::DoubtCause::Statement)?;
+            return self.step_ended(no, super::Outcome::Done, context);
         }
         if (context.policy)(&name).reread == Reread::Ask {
             self.wait_for_resync(no, statement, MUST_ASK, context)?;
@@ -105,9 +106,6 @@ impl Topology {
         }
 
         tracing::info!(table = %name, statement, "reading the table, because Doris cannot derive its rows");
-        if self.is_restated(no)? {
-            return self.restate(no, trigger, context);
-        }
         self.rebuild_now(no, trigger, context)
     }
 }

@@ -56,7 +56,6 @@ pub(super) fn queue_for(rows: u64, schedule: Option<Schedule>) -> usize {
     QUEUES - 1
 }
 
-#[derive(Default)]
 pub(super) struct Timers {
     next_tick: Option<Instant>,
     next_search: Option<Instant>,
@@ -66,6 +65,14 @@ pub(super) struct Timers {
     doubt_changes: u64,
     /// When the state may next be copied for a takeover, and how often it had been saved at the last copy.
     copied: Option<(Instant, u64)>,
+}
+
+impl Default for Timers {
+    /// Without doubts, the first search waits, so that its statements do not delay the first commit.
+    fn default() -> Self {
+        let next_search = Instant::now().checked_add(TICK);
+        Self { next_tick: None, next_search, has_more: false, doubt_changes: 0, copied: None }
+    }
 }
 
 fn search_pause(dispatcher: &Dispatcher) -> Duration {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::internal::ExistingTable;
 use millstream_doris_sink::internal::verify::{Dialect, Session};
 use tokio::time::Instant;
@@ -41,6 +42,7 @@ pub(crate) struct Context {
 }
 
 /// A target and its table definition in Doris.
+#[derive(Clone)]
 pub(crate) struct Described {
     pub(crate) subject: Arc<Subject>,
     pub(crate) found: ExistingTable,
@@ -85,7 +87,7 @@ impl Context {
         let form = fingerprint(&(subject.no, &subject.table.schema, &subject.plan, &found.columns));
         let may_end =
             |doubt: &Doubt| report.mode.holds_current_rows() && !(doubt.must_ask && self.progress.slot.is_background());
-        let doubt = subject.comparison.doubt.filter(may_end);
+        let doubt = subject.comparison.doubt.filter(|doubt| may_end(doubt) && self.requested.condition.is_none());
         if self.progress.with(|_, cursor| cursor.form) != Some(form) {
             self.progress.reset();
             self.growth = 0;
@@ -96,7 +98,8 @@ impl Context {
             });
         }
 
-        self.source.is_gentle = self.progress.is_periodic();
+        // The scan of a range may pass many rows that it does not return.
+        self.source.is_gentle = self.progress.is_periodic() || self.requested.condition.is_some();
         self.options = if self.progress.is_urgent() {
             let repair = doubt.is_some_and(|doubt| doubt.cause.allows_repair());
             Options { repair, rows_per_second: self.link.setup.config.snapshot.rows_per_second, ..Options::default() }
@@ -114,6 +117,11 @@ impl Context {
             outcome.from.get_or_insert_with(|| watch.point());
         });
         Ok(watch)
+    }
+
+    /// Whether Doris has 1970-01-01 for the source's invalid dates.
+    pub(crate) fn has_epoch_dates(&self) -> bool {
+        self.link.setup.encoding.invalid_date == InvalidDate::Epoch
     }
 
     /// The queue to which a table of this size must move, so that it does not delay smaller ones.

@@ -16,6 +16,8 @@ pub(crate) const LOAD_SUMS: &str = "load-sums.jsonl";
 /// For each target, the highest sequence number of the rows that a setting keeps in Doris although the source lacks
 /// them.
 pub(crate) const KEPT: &str = "kept-rows.jsonl";
+/// The receipts of `erase`.
+pub(crate) const ERASURES: &str = "erasures.jsonl";
 
 pub(crate) fn path(dir: &Path, name: &str) -> PathBuf {
     dir.join(name)
@@ -37,11 +39,16 @@ fn named(path: &Path, e: &io::Error) -> io::Error {
 
 /// Replaces the file's content atomically and durably.
 pub(crate) fn replace(dir: &Path, name: &str, text: &[u8]) -> io::Result<()> {
+    replace_with(dir, name, |file| file.write_all(text))
+}
+
+/// Like [`replace`], with the content that `fill` writes.
+pub(crate) fn replace_with(dir: &Path, name: &str, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     let new = path(dir, &format!("{name}.new"));
     let path = path(dir, name);
     let write = || {
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(text)?;
+        fill(&mut file)?;
         file.sync_data()?;
         fs::rename(&new, &path)?;
         File::open(dir)?.sync_all()

@@ -1,7 +1,9 @@
 //! Connects comparisons with gaps: a difference opens one, an equal comparison may close one, and a gap that remains is
 //! part of the result.
 
-use crate::checkpoint::{Found, Remedy};
+use std::collections::BTreeSet;
+
+use crate::checkpoint::{Difference, Found, Remedy};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::name::QualifiedName;
@@ -10,7 +12,7 @@ use crate::topology::{Compared, ComparedAs, Lack, TableEvent};
 use crate::verify::context::Context;
 use crate::verify::files::fingerprint;
 use crate::verify::link::Link;
-use crate::verify::report::{Finding, Kind, MAX_FINDINGS, Outcome, Stage, TargetReport, count};
+use crate::verify::report::{Finding, Kind, MAX_FINDINGS, Options, Outcome, Stage, TargetReport, count};
 use crate::verify::state::{Slot, is_sampled};
 use crate::verify::subject;
 
@@ -20,7 +22,7 @@ const SHOWN_KEYS: usize = 3;
 const HASHED_FINDINGS: usize = 1000;
 
 /// The source table and the number of a reported target.
-fn find<'d>(dispatcher: &'d Dispatcher, table: &str, target: &str) -> Option<(&'d QualifiedName, TargetNo)> {
+pub(super) fn find<'d>(dispatcher: &'d Dispatcher, table: &str, target: &str) -> Option<(&'d QualifiedName, TargetNo)> {
     let topology = dispatcher.topology();
     let mut sources = topology.sources().filter(|(name, _)| table.ends_with(&*name.table));
     let (name, source) = sources.find(|(name, _)| name.to_string() == table)?;
@@ -72,8 +74,8 @@ fn hashes(left: &[&Finding], remedy: Remedy) -> Vec<u32> {
 }
 
 /// Sums up the differences that are not repaired, if there are any.
-fn found(TargetReport { mode, outcome, .. }: &TargetReport, was_repair: bool) -> Option<Found> {
-    let remedy = outcome.remedy(*mode, was_repair)?;
+fn found(TargetReport { mode, outcome, .. }: &TargetReport, options: &Options) -> Option<Found> {
+    let remedy = outcome.remedy(*mode, options)?;
     let left = Vec::from_iter(outcome.findings.iter().filter(|found| !found.repaired));
     let keys = left.iter().map(|found| found.condition.clone()).filter(|key| !key.is_empty());
     let is_extra = |found: &&Finding| match found.kind {
@@ -89,7 +91,35 @@ fn found(TargetReport { mode, outcome, .. }: &TargetReport, was_repair: bool) ->
         hashes: hashes(&left, remedy),
         has_extra_rows: left.iter().any(is_extra),
         remedy,
+        range: range_hash(options),
     })
+}
+
+/// Identifies the condition of `--where`, whatever its spacing.
+fn range_hash(options: &Options) -> Option<u32> {
+    Some(short_hash(&options.range().ok()??))
+}
+
+/// Whether the user has accepted all that the current history's comparison has found.
+pub(super) fn is_accepted(context: &Context, known: &Difference) -> bool {
+    let found = current(context).and_then(|report| found(&report, &context.options));
+    known.is_accepted && found.is_some_and(|found| found.is_within(&known.found))
+}
+
+/// Whether a range that is equal now has had all of the target's difference.
+async fn covers_difference(context: &Context, report: &TargetReport) -> bool {
+    let table = report.table.clone();
+    let target = report.target.clone();
+    let known = context.link.call(move |stream, _| {
+        let notes =
+            live(stream.dispatcher, &table, &target).and_then(|no| stream.dispatcher.topology().target_notes(no).ok());
+        Ok(Some(notes.and_then(|notes| Some(notes.comparison.difference.as_ref()?.found.clone()))))
+    });
+    let Some(known) = known.await else { return false };
+
+    let repaired = BTreeSet::from_iter(report.outcome.findings.iter().map(|found| short_hash(&found.bytes)));
+    let is_listed = !known.is_partial && known.range.is_none() && !known.hashes.is_empty();
+    known.range == range_hash(&context.options) || is_listed && known.hashes.iter().all(|it| repaired.contains(it))
 }
 
 fn current(context: &Context) -> Option<TargetReport> {
@@ -119,9 +149,10 @@ async fn publish(
 
         is_own = known == difference;
         loads.events.extend(gap.map(|gap| TableEvent::FoundEqual { target: no, gap }));
-        loads
-            .events
-            .extend(result.map(|result| TableEvent::Compared(no, Box::new(Compared { difference, doubt, result }))));
+        if let Some(result) = result {
+            let histories = stream.dispatcher.vouched_histories(no, !matches!(result, ComparedAs::Equal));
+            loads.events.push(TableEvent::Compared(no, Box::new(Compared { difference, doubt, result, histories })));
+        }
         // The main loop applies the events, and then repeats this call.
         Ok(loads.events.is_empty().then_some(difference))
     });
@@ -136,8 +167,7 @@ pub(super) async fn record_early(context: &Context) {
     }
 
     let Some(report) = current(context) else { return };
-    let was_repair = false;
-    let Some(found) = found(&report, was_repair) else { return };
+    let Some(found) = found(&report, &Options { repair: false, ..context.options.clone() }) else { return };
     let id = publish(context, &report, Some(ComparedAs::DiffersSoFar(found)), None).await;
 
     context.progress.with(|outcome, _| outcome.difference = id);
@@ -156,7 +186,7 @@ pub(super) async fn settle(context: &Context, stage: &Stage) {
     let slot = context.progress.slot;
     let is_sample = is_sampled(slot, &context.options, outcome);
     let is_complete = *stage == Stage::Done && !is_sample && outcome.skipped.is_none();
-    let found = found(&report, context.options.repair);
+    let found = found(&report, &context.options);
     let shows_difference = found.is_some();
 
     let result = match found {
@@ -168,6 +198,10 @@ pub(super) async fn settle(context: &Context, stage: &Stage) {
         }
         Some(found) if is_sample => Some(ComparedAs::DiffersSoFar(Found { is_partial: true, ..found })),
         Some(found) => Some(ComparedAs::Differs(found)),
+        None if *stage == Stage::Done && context.options.condition.is_some() => {
+            let is_covered = covers_difference(context, &report).await;
+            is_covered.then_some(ComparedAs::Repaired)
+        }
         // After a takeover, a history's earlier loads have no checksums.
         None if !is_complete || outcome.not_compared > 0 => slot.is_background().then_some(ComparedAs::Undecided),
         None if outcome.findings.is_empty() => Some(ComparedAs::Equal),

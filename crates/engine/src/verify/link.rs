@@ -73,6 +73,8 @@ pub(crate) struct Loads {
     pub(crate) repaired: u64,
     /// What finished comparisons mean for the topology, until the main loop has applied it.
     pub(crate) events: Vec<TableEvent>,
+    /// What the last call has left for the journal of load checksums.
+    pub(crate) journal_lines: String,
 }
 
 impl Loads {

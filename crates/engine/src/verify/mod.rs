@@ -8,6 +8,8 @@ mod append;
 mod background;
 mod context;
 mod copy_check;
+mod erase;
+pub(crate) mod fate;
 pub(crate) mod files;
 mod gaps;
 pub(crate) mod kept;
@@ -15,6 +17,8 @@ pub(crate) mod link;
 mod owners;
 pub mod proof;
 pub(crate) mod protocol;
+pub(crate) mod receipt;
+mod repair_log;
 pub(crate) mod report;
 mod requests;
 mod results;
@@ -211,6 +215,11 @@ impl Verifier {
                 task.call = None;
             }
 
+            let lines = core::mem::take(&mut self.loads.journal_lines);
+            if !lines.is_empty() {
+                self.journal(|journal| journal.amend(&lines));
+            }
+
             // The next call must see what these events have changed.
             if !self.loads.events.is_empty() {
                 return Ok(());
@@ -315,6 +324,12 @@ impl Verifier {
     /// The indexes of the targets whose next load `verify` or a cascade repair task is waiting for.
     pub(crate) const fn awaited(&self) -> [Option<TargetIndex>; LANES] {
         self.loads.awaited
+    }
+
+    /// The warnings of `status`. The command may have ended before its pass did.
+    pub(crate) fn unfinished_erasures(&self) -> Vec<String> {
+        let warning = |(tables, why)| format!("`millstream erase` has not finished for {tables}, so repeat it: {why}");
+        self.shared.lock().unfinished_erasures.iter().map(warning).collect()
     }
 
     pub(crate) fn results(&self) -> Results {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::Remedy;
 use crate::clock;
 use crate::config::verification::Schedule;
+use crate::expr::condition::Condition;
 use crate::status::gaps::Gap;
 use crate::status::{Time, Verified};
 use crate::verify::proof::Tally;
@@ -20,6 +21,9 @@ pub(crate) const TOO_MANY_TO_REPAIR: &str = "more than 1% of the rows differ";
 
 /// What stands in [`Outcome::not_repaired`] if a rebuild repairs a mirror instead.
 pub(crate) const BEING_REBUILT: &str = "the table has no key, so it is rebuilt; `millstream status` shows the progress";
+
+/// How the reason begins if the comparison of a single key has had to wait for too long.
+pub(crate) const WAITING: &str = "it has to wait: ";
 
 /// Seconds since 1970.
 pub(crate) fn now() -> u64 {
@@ -42,6 +46,24 @@ pub(crate) struct Options {
     pub(crate) rows_per_second: u64,
     /// For continuous verification, the minimum interval between the starts of two passes.
     pub(crate) every: Option<Duration>,
+    /// The text of `--where`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) condition: Option<String>,
+    /// Set if the pass erases rows instead of comparing them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) erase: Option<Erase>,
+}
+
+/// The options that only `erase` has.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Erase {
+    /// Set if histories are pruned up to this time.
+    pub(crate) before: Option<String>,
+    /// The key columns of the tables that the pipeline no longer knows.
+    #[serde(default)]
+    pub(crate) key: Vec<String>,
+    /// If not, the rows are only counted.
+    pub(crate) is_confirmed: bool,
 }
 
 impl From<Schedule> for Options {
@@ -59,6 +81,12 @@ impl Options {
     /// Whether both request the same work, ignoring the rate limit and interval.
     pub(crate) fn is_same_work(&self, other: &Self) -> bool {
         (&self.tables, self.sample, self.repair) == (&other.tables, other.sample, other.repair)
+            && (&self.condition, &self.erase) == (&other.condition, &other.erase)
+    }
+
+    /// The condition of `--where`.
+    pub(crate) fn range(&self) -> Result<Option<Condition>, String> {
+        self.condition.as_deref().map(Condition::parse).transpose().map_err(|why| format!("--where: {why}"))
     }
 
     /// Picks a sample of at least one of `parts`, preserving their order.
@@ -159,6 +187,15 @@ pub(crate) struct Outcome {
     /// The columns that were not compared, each with the reason.
     pub(crate) columns_left_out: Vec<(String, String)>,
     pub(crate) findings: Vec<Finding>,
+    /// The repaired keys of a range that `findings` no longer lists.
+    #[serde(default)]
+    pub(crate) unlisted_repairs: u64,
+    /// The source rows that the target's filter rejects.
+    #[serde(default)]
+    pub(crate) filtered: u64,
+    /// The rows of a range that are in the target's table of dropped rows.
+    #[serde(default)]
+    pub(crate) dropped: u64,
     /// Why a requested repair was not attempted.
     pub(crate) not_repaired: Option<String>,
     /// Whether the stored schema differs from the source's schema. The reason in `stage` describes the difference.
@@ -200,6 +237,15 @@ impl Outcome {
         count(self.findings.iter().filter(|finding| !finding.repaired).count())
     }
 
+    /// The keys or ranges that differed, repaired or not.
+    pub(crate) fn differing(&self) -> u64 {
+        count(self.findings.len()).saturating_add(self.unlisted_repairs)
+    }
+
+    pub(crate) fn repaired(&self) -> u64 {
+        self.differing().saturating_sub(self.unrepaired())
+    }
+
     /// Whether so many keys differ that a repair does not write them one by one.
     pub(crate) fn is_beyond_repair(&self) -> bool {
         let limit = (self.rows().max(self.rows_in_doris) / 100).max(FEW_KEYS);
@@ -207,14 +253,14 @@ impl Outcome {
     }
 
     /// What removes the differences that are left, if there are any.
-    pub(crate) fn remedy(&self, mode: Mode, was_repair: bool) -> Option<Remedy> {
+    pub(crate) fn remedy(&self, mode: Mode, options: &Options) -> Option<Remedy> {
         if self.schema_differs {
             return Some(Remedy::ReloadSchema);
         }
 
         let left = Vec::from_iter(self.findings.iter().filter(|found| !found.repaired));
         let first = left.first()?;
-        let has_been_written = was_repair && self.stage == Stage::Done;
+        let has_been_written = options.repair && self.stage == Stage::Done;
         Some(if mode.is_history() {
             Remedy::NewHistory
         } else if first.key.is_empty() {
@@ -223,6 +269,8 @@ impl Outcome {
             Remedy::ChangeKeys
         } else if left.iter().any(|found| found.foreign) {
             Remedy::NewTable
+        } else if options.condition.is_some() && !has_been_written {
+            Remedy::RepairRange
         } else if self.is_beyond_repair() {
             Remedy::Sweep
         } else if has_been_written {
@@ -234,7 +282,9 @@ impl Outcome {
 
     /// The number of compared rows that should exist in Doris. Extra rows are not counted.
     pub(crate) fn rows(&self) -> u64 {
-        self.findings.iter().fold(self.tally.equal, |rows, finding| rows.saturating_add(finding.rows_expected))
+        self.findings.iter().fold(self.tally.equal.saturating_add(self.unlisted_repairs), |rows, finding| {
+            rows.saturating_add(finding.rows_expected)
+        })
     }
 }
 

@@ -1,12 +1,57 @@
 //! Handles requests to start a verification pass, report its progress and stop it.
 
+use std::collections::BTreeSet;
+
+use millstream_doris_sink::Mode;
+
 use crate::dispatch::Dispatcher;
 use crate::dispatch::verify::Lane;
+use crate::topology::CaptureState;
 use crate::verify::background::PROCESS;
 use crate::verify::protocol::{Reply, Request, Running};
-use crate::verify::report::{Options, Stage, TargetReport};
+use crate::verify::receipt::FORMER;
+use crate::verify::report::{Options, Outcome, Stage, TargetReport};
 use crate::verify::state::{Slot, Sweep};
-use crate::verify::{NEEDS_DORIS, Verifier, subject};
+use crate::verify::{NEEDS_DORIS, Verifier, gaps, subject};
+
+/// The number of key columns of a target's source table, if that is captured.
+fn key_length(dispatcher: &Dispatcher, report: &TargetReport) -> Option<usize> {
+    let (name, _) = gaps::find(dispatcher, &report.table, &report.target)?;
+    match &dispatcher.topology().source(name).ok()?.state {
+        CaptureState::Captured { schema, .. } => Some(schema.key.len()),
+        _ => None,
+    }
+}
+
+/// The source tables of which a verification is about a single key.
+fn with_one_key(options: &Options, targets: &[TargetReport], dispatcher: &Dispatcher) -> BTreeSet<String> {
+    let (Ok(Some(condition)), None) = (options.range(), &options.erase) else {
+        return BTreeSet::new();
+    };
+    let is_one = |report: &&TargetReport| condition.is_point(key_length(dispatcher, report).unwrap_or(1));
+    targets.iter().filter(is_one).map(|report| report.table.clone()).collect()
+}
+
+/// Fails unless every target gets its changes. That one cannot be verified does not matter.
+fn erasable(mut targets: Vec<TargetReport>) -> Result<Vec<TargetReport>, String> {
+    for report in &mut targets {
+        if let Stage::Refused(reason) = core::mem::take(&mut report.outcome.stage)
+            && subject::is_temporary(&reason)
+        {
+            let state = if subject::says_stopped(&reason) { "gets no changes" } else { "is being read" };
+            return Err(format!(
+                "{} {state}; repeat the command when `millstream status` shows it as live",
+                report.name()
+            ));
+        }
+    }
+
+    if targets.is_empty() {
+        Err("--before needs a history, and these tables have none".to_owned())
+    } else {
+        Ok(targets)
+    }
+}
 
 impl Verifier {
     pub(crate) fn answer(&mut self, request: Request, dispatcher: &Dispatcher) -> Reply {
@@ -20,7 +65,24 @@ impl Verifier {
     /// Selects the targets for a new pass. An error is a message for the user.
     fn targets(&self, options: &Options, dispatcher: &Dispatcher) -> Result<Vec<TargetReport>, String> {
         let setup = self.setup.as_ref().ok_or(NEEDS_DORIS)?;
-        let (targets, unknown) = subject::list(dispatcher, setup, &options.tables);
+        let (mut targets, unknown) = subject::list(dispatcher, setup, &options.tables);
+        options.range()?;
+        if options.erase.as_ref().is_some_and(|erase| erase.before.is_none()) {
+            let tables = Vec::from_iter(targets.into_iter().map(|report| report.table));
+            let mut all = if tables.is_empty() { Vec::new() } else { subject::list(dispatcher, setup, &tables).0 };
+            // They find the keys for the other targets.
+            all.sort_by_key(|report| !report.mode.is_history());
+
+            let former = FORMER.to_owned();
+            all.push(TargetReport {
+                table: former.clone(),
+                target: former,
+                mode: Mode::Upsert,
+                outcome: Outcome::default(),
+            });
+            return erasable(all);
+        }
+
         if !unknown.is_empty() {
             let some: Vec<String> =
                 dispatcher.topology().sources().map(|(name, _)| name.to_string()).take(20).collect();
@@ -30,6 +92,20 @@ impl Verifier {
                 some.join(", ")
             ));
         }
+        if options.erase.is_some() {
+            targets.retain(|report| report.mode.is_history());
+            return erasable(targets);
+        }
+        if options.condition.is_some() {
+            targets.retain(|report| report.mode.holds_current_rows() && key_length(dispatcher, report) != Some(0));
+            if targets.is_empty() {
+                return Err("--where needs an upsert target whose source table has a key".to_owned());
+            }
+            if !with_one_key(options, &targets, dispatcher).is_empty() {
+                return Ok(targets);
+            }
+        }
+
         let refusal = |report: &TargetReport| match &report.outcome.stage {
             Stage::Refused(reason) => Some(format!("{} cannot be verified: {reason}", report.name())),
             _ => None,
@@ -60,11 +136,16 @@ impl Verifier {
                 (sweep.id, true, core::mem::replace(&mut sweep.options, options) != sweep.options)
             }
             Some(_) => {
-                return Err("another verification is running; repeat its command to attach to it, or run `millstream \
+                return Err(
+                    "another `verify` or `erase` is running; repeat its command to attach to it, or run `millstream \
                             verify --stop` to cancel it"
-                    .to_owned());
+                        .to_owned(),
+                );
             }
-            None => (state.once.insert(Sweep::new(options, targets)).id, false, true),
+            None => {
+                let with_one_key = with_one_key(&options, &targets, dispatcher);
+                (state.once.insert(Sweep { with_one_key, ..Sweep::new(options, targets) }).id, false, true)
+            }
         };
         if is_news {
             state.retire_task(Lane::Verify);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::status::Verified;
 use crate::status::verification::TargetResult;
-use crate::verify::report::{BEING_REBUILT, MAX_FINDINGS, Stage, Summary, TargetReport, count, now};
+use crate::verify::report::{BEING_REBUILT, MAX_FINDINGS, Stage, Summary, TargetReport, now};
 
 /// A failed pass is repeated after this many seconds, or after this multiple of its duration, unless the period is shorter.
 const RETRY: (u64, u64) = (3600, 20);
@@ -99,8 +99,7 @@ impl Proofs {
         }
 
         let proof = self.of(report);
-        let repaired = count(outcome.findings.len()).saturating_sub(outcome.unrepaired());
-        proof.summary.repairs = proof.summary.repairs.saturating_add(repaired);
+        proof.summary.repairs = proof.summary.repairs.saturating_add(outcome.repaired());
         proof.quarantined &= outcome.stage != Stage::Done;
 
         let began = outcome.from.as_ref().map(|from| from.time);

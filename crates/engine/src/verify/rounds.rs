@@ -211,7 +211,7 @@ impl Rounds {
                 TargetFailure { why: StopReason::Statement, text: text.clone(), cause: FailureScope::Destination };
             dispatcher.outputs_mut().fail(target, failure, None);
         }
-        dispatcher.note_missed_cascade(table, Vec::new());
+        dispatcher.note_missed_repair(table, Vec::new(), crate::checkpoint::DoubtCause::Cascades);
     }
 }
 

@@ -29,7 +29,7 @@ pub(crate) async fn check(context: &Context, subject: &Arc<Subject>) -> Result<(
             None => return Ok(()),
         },
         // The cause of a doubt may have hidden a DROP or RENAME.
-        Err(_) if is_doubted && context.source.lacks_table(&stored.schema).await? => {
+        Err(_) if is_doubted && context.source.lacks_table(&crate::name::QualifiedName::of(&stored.schema)).await? => {
             Halt::Schema("the table no longer exists in the source".to_owned())
         }
         Err(problem) => Halt::Final(problem.clone()),

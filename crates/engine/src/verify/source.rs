@@ -139,11 +139,25 @@ impl Source {
         })
     }
 
-    pub(crate) async fn lacks_table(&self, schema: &TableSchema) -> Result<bool, Halt> {
+    pub(crate) async fn lacks_table(&self, name: &QualifiedName) -> Result<bool, Halt> {
         let mut connection = self.connection().await?;
-        let is_gone = is_absent(&mut connection, &QualifiedName::of(schema)).await.map_err(wire)?;
+        let is_gone = is_absent(&mut connection, name).await.map_err(wire)?;
         self.setup.sessions.put(connection).await;
         Ok(is_gone)
+    }
+
+    /// The first result of an SQL `expression` for the rows that match `condition`. `None` for NULL, and without a row.
+    pub(crate) async fn sample(
+        &self,
+        table: &TableReader,
+        expression: &str,
+        condition: &str,
+    ) -> Result<Option<String>, Halt> {
+        let mut connection = self.reader().await?;
+        let query = format!("SELECT {expression} FROM {} WHERE {condition} LIMIT 1", table.sql.table());
+        let found = connection.query_all(&query).await.map_err(wire)?;
+        self.setup.sessions.put(connection).await;
+        Ok(found.scalar().map(str::to_owned))
     }
 
     /// Reads the table's storage engine and size. `None` if the table does not exist.
@@ -227,7 +241,7 @@ impl Source {
         let prepared = PreparedChunk::new(&mut connection, table, (lo.as_ref(), hi.as_ref()), limit, &low).await?;
         fence.low(&mut connection, &processed.offset, &processed.decided).await?;
         let mut read = prepared
-            .read(&mut connection, self.chunk_bytes(), Checked::Values, &fence.binlog_end_requests(version))
+            .read(&mut connection, self.chunk_bytes(), Checked::Types, &fence.binlog_end_requests(version))
             .await?;
         let next = if count(read.rows.len()) > rows { read.pop(table) } else { None };
         if read.abandon_connection {

@@ -1,6 +1,6 @@
 //! The saved state of verifications. It has its own file, so that commits never wait for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,7 +13,8 @@ use crate::dispatch::verify::{LANES, Lane, QUEUES};
 use crate::mutex::lock;
 use crate::status::verification::Results;
 use crate::verify::files;
-use crate::verify::report::{Options, OtherRows, Outcome, Stage, TargetReport, now};
+use crate::verify::receipt::Receipt;
+use crate::verify::report::{Options, OtherRows, Outcome, Point, Stage, TargetReport, now};
 use crate::verify::results::Proofs;
 
 /// Background verification saves its progress at most this often.
@@ -69,6 +70,11 @@ pub(crate) struct Sweep {
     pub(crate) postponed: BTreeMap<String, Cursor>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) other_rows: Vec<OtherRows>,
+    /// The source tables of which the condition selects a single key.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) with_one_key: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) receipt: Option<Receipt>,
     /// What the pass is waiting for, as shown to the user.
     #[serde(skip)]
     pub(crate) waiting: Option<String>,
@@ -88,6 +94,8 @@ impl Sweep {
             cursor: Cursor::default(),
             postponed: BTreeMap::new(),
             other_rows: Vec::new(),
+            with_one_key: BTreeSet::new(),
+            receipt: None,
             waiting: None,
             is_backing_off: false,
         }
@@ -111,6 +119,24 @@ impl Sweep {
         self.cursor = name.and_then(|name| self.postponed.remove(&name)).unwrap_or_default();
         self.waiting = None;
         self.is_backing_off = false;
+    }
+
+    /// The receipt of `erase`.
+    pub(crate) fn receipt_json(&self) -> serde_json::Value {
+        let receipt = self.receipt.clone().unwrap_or_default();
+        let is_done = self.targets.iter().all(|report| report.outcome.stage == Stage::Done);
+        let result = match &self.options.erase {
+            Some(erase) if !erase.is_confirmed => {
+                if is_done {
+                    "planned"
+                } else {
+                    "refused"
+                }
+            }
+            _ if is_done && receipt.totals().iter().all(|place| place.problem.is_none()) => "erased",
+            _ => "incomplete",
+        };
+        receipt.json(result, &Point { time: now(), ..Point::default() }.utc())
     }
 
     pub(crate) fn unfinished(&self) -> &[TargetReport] {
@@ -192,6 +218,9 @@ pub(crate) struct State {
     #[serde(default)]
     pub(crate) queues: [Option<Sweep>; QUEUES],
     pub(crate) proofs: Proofs,
+    /// By its tables, why the last `erase` of them has failed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) unfinished_erasures: BTreeMap<String, String>,
     /// For each lane, the id of the task that may modify the state. A replaced task keeps running until its next await
     /// point.
     #[serde(skip)]
@@ -338,6 +367,15 @@ impl State {
             sweep.begin_target();
         }
 
+        if options.erase.is_some() {
+            // The condition and the keys are among the data that must not stay.
+            if let Some(sweep) = self.slot(slot).filter(|sweep| sweep.current().is_none()) {
+                sweep.options.condition = None;
+                sweep.receipt.iter_mut().for_each(|receipt| receipt.keys.clear());
+            }
+            return;
+        }
+
         // The differences of a table that was replaced in Doris are reported as its gap.
         if !was_open || slot == Slot::Check {
             return;
@@ -400,9 +438,9 @@ impl State {
     }
 }
 
-/// Whether only a sample of a target is compared. A target in doubt is compared completely.
+/// Whether only a sample or a range of a target is compared. A target in doubt is compared completely.
 pub(crate) const fn is_sampled(slot: Slot, options: &Options, outcome: &Outcome) -> bool {
-    options.sample.is_some() && !(slot.is_background() && outcome.doubt.is_some())
+    (options.sample.is_some() || options.condition.is_some()) && !(slot.is_background() && outcome.doubt.is_some())
 }
 
 /// When a rate limit allows the next read.

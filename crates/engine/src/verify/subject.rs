@@ -61,7 +61,11 @@ pub(super) fn permanent_refusal(setup: &Setup, target: &AttachedTarget) -> Optio
 
 /// Whether a listed target is quarantined or not replicated.
 pub(crate) fn is_stopped(report: &TargetReport) -> bool {
-    matches!(&report.outcome.stage, Stage::Refused(reason) if [QUARANTINED, NOT_FOLLOWED].contains(&reason.as_str()))
+    matches!(&report.outcome.stage, Stage::Refused(reason) if says_stopped(reason))
+}
+
+pub(super) fn says_stopped(reason: &str) -> bool {
+    [QUARANTINED, NOT_FOLLOWED].contains(&reason)
 }
 
 /// Whether the reason of a refusal passes, or is a problem of its own in `status`.

@@ -16,16 +16,19 @@ use crate::text::plural;
 use crate::verify::append::{self, JournalReader};
 use crate::verify::context::Context;
 use crate::verify::link::{Halt, Link};
-use crate::verify::report::{Outcome, Stage, TargetReport};
+use crate::verify::report::{Outcome, Stage, TargetReport, WAITING};
 use crate::verify::results::FAILED;
 use crate::verify::state::{Progress, Shared, Slot};
 use crate::verify::subject::Subject;
-use crate::verify::{gaps, schema, subject, upsert};
+use crate::verify::watch::BEHIND;
+use crate::verify::{erase, gaps, schema, subject, upsert};
 
 /// How long a target is retried without finishing a cell.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 /// In the background, the next target gets its turn after this long.
 const TURN: Duration = Duration::from_secs(10);
+/// How long the comparison of a single key may wait.
+const ONE_KEY: Duration = Duration::from_secs(10);
 /// The maximum number of retries after a server rejects a query.
 const REFUSALS: u32 = 5;
 /// In the background, at most this many targets are compared each second. Even an empty one costs a dozen queries.
@@ -65,9 +68,19 @@ async fn sweep(link: &Link, progress: &Progress) {
     while let Some((_, report)) = current() {
         let mut stage = report.outcome.stage.clone();
         if stage == Stage::Open {
-            let Some(ended) = Box::pin(sweep_with_retries(&mut context, &mut journal, &report)).await else { continue };
+            let Some(ended) = Box::pin(sweep_or_explain(&mut context, &mut journal, &report)).await else { continue };
             stage = ended;
+        }
+        if context.options.erase.is_some() {
+            progress.state(|state| {
+                state.finish(progress.slot, stage);
+                Some(())
+            });
+            erase::keep_receipt(&context);
+            continue;
+        }
 
+        if report.outcome.stage == Stage::Open {
             // A repair that is running makes this result obsolete, and ends this task.
             context.yield_to_foreground().await;
             announce(progress, &report, &stage, &link.setup.board);
@@ -99,7 +112,7 @@ async fn sweep(link: &Link, progress: &Progress) {
 async fn count_other_rows(link: &Link, progress: &Progress) {
     let verified = progress.state(|state| {
         let sweep = state.once.as_ref().filter(|sweep| sweep.at.saturating_add(1) == sweep.targets.len())?;
-        Some(sweep.targets.iter().map(|report| report.target.clone()).collect::<Vec<_>>())
+        sweep.options.condition.is_none().then(|| Vec::from_iter(sweep.targets.iter().map(|it| it.target.clone())))
     });
     if let Some(verified) = verified.filter(|_| progress.slot == Slot::Once) {
         let rows = super::owners::other_rows(&link.setup, &verified).await;
@@ -112,7 +125,7 @@ async fn count_other_rows(link: &Link, progress: &Progress) {
 async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
     let names = progress.state(|state| {
         let sweep = state.running().filter(|sweep| sweep.at.saturating_add(1) == sweep.targets.len())?;
-        Some(sweep.options.tables.clone())
+        sweep.options.condition.is_none().then(|| sweep.options.tables.clone())
     });
     let Some(names) = names.filter(|_| progress.slot == Slot::Once) else { return Vec::new() };
     let setup = Arc::clone(&link.setup);
@@ -127,6 +140,7 @@ fn announce(progress: &Progress, report: &TargetReport, stage: &Stage, board: &B
     let (rows, differs) =
         progress.with(|outcome, _| (outcome.rows(), !outcome.findings.is_empty() || outcome.schema_differs));
     let skipped = progress.with(|outcome, _| outcome.skipped.clone());
+    let is_range = progress.state(|state| state.slot(progress.slot)?.options.condition.clone()).is_some();
     let known = progress.state(|state| state.proofs.problem(report).map(str::to_owned));
 
     let record = |text: String| board.record(Notice::new(NoticeKind::Verification, text).of_table(&report.table));
@@ -138,6 +152,7 @@ fn announce(progress: &Progress, report: &TargetReport, stage: &Stage, board: &B
             record(format!("{table} could not be compared"));
         }
         (_, Some(_)) => {}
+        _ if is_range => {}
         (Stage::Done, None) if progress.slot == Slot::Once => {
             tracing::info!(table, rows, "verified: {result}");
             let target = if table == report.table { String::new() } else { format!(" in {table}") };
@@ -160,6 +175,18 @@ fn stuck_for(progress: &Progress) -> Duration {
         let cells = if is_resumed { outcome.cells } else { 0 };
         cursor.stuck.take_if(|(_, settled)| *settled < cells);
         cursor.stuck.get_or_insert_with(|| (Instant::now(), cells)).0.elapsed()
+    })
+}
+
+/// Like [`sweep_with_retries`], but does not keep a user waiting who has asked about a single key.
+async fn sweep_or_explain(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Option<Stage> {
+    let progress = context.progress.clone();
+    let is_one_key = progress.state(|state| Some(state.slot(progress.slot)?.with_one_key.contains(&report.table)));
+    let patience = if is_one_key == Some(true) && !context.options.repair { ONE_KEY } else { Duration::MAX };
+
+    tokio::time::timeout(patience, sweep_with_retries(context, journal, report)).await.unwrap_or_else(|_| {
+        let reason = progress.state(|state| state.slot(progress.slot)?.waiting.clone());
+        Some(Stage::Unfinished(format!("{WAITING}{}", reason.as_deref().unwrap_or(BEHIND))))
     })
 }
 
@@ -274,6 +301,10 @@ async fn attempt(
     journal: &mut JournalReader,
     report: &TargetReport,
 ) -> Result<Option<Stage>, Halt> {
+    if let Some(erase) = context.options.erase.clone() {
+        return Box::pin(erase::attempt(context, journal, report, &erase)).await.map(|()| Some(Stage::Done));
+    }
+
     let described = context.describe(report).await?;
     let subject = Arc::clone(&described.subject);
     context.yield_to_foreground().await;

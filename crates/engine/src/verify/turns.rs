@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use crate::dispatch::Dispatcher;
 use crate::dispatch::verify::{LANES, Lane, QUEUES};
+use crate::verify::receipt::FORMER;
 use crate::verify::report::{Stage, TargetReport};
 use crate::verify::state::{Shared, Slot};
 
@@ -41,7 +42,7 @@ impl Turns {
         self.looked = Some(Instant::now());
 
         let blocked = blocked_tables(dispatcher);
-        let is_blocked = |report: &TargetReport| blocked.contains(&report.table);
+        let is_blocked = |report: &TargetReport| blocked.contains(&report.table) || report.table == FORMER;
         let is_ready = |report: &TargetReport| report.outcome.stage == Stage::Open && !is_blocked(report);
 
         let mut state = shared.lock();

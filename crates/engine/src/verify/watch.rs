@@ -241,6 +241,30 @@ impl Watch {
         }
     }
 
+    /// Pauses if a cascade from before `since` has yet to be applied to the table, and returns whether it did. The first
+    /// call sets `since`.
+    pub(crate) async fn pause_for_rounds(&self, since: &mut Option<u64>) -> bool {
+        let subject = Arc::clone(&self.subject);
+        let lane = self.link.lane;
+        let known = *since;
+        let call = self.link.call(move |stream, loads| {
+            let cascades = stream.dispatcher.cascades();
+            let name = cascades.name(&subject.table.schema);
+            let since = known.unwrap_or_else(|| cascades.now());
+            let waits = cascades.oldest(Some(&name)).is_some_and(|oldest| oldest <= since);
+            loads.hurry_rounds(lane, waits);
+            Ok(Some((since, waits)))
+        });
+
+        let (now, waits) = call.await;
+        *since = Some(now);
+        if waits {
+            self.progress.waits(Some("foreign key cascades are being applied"));
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        waits
+    }
+
     /// Sleeps with exponential backoff while waiting for a load to become visible.
     pub(crate) async fn idle(&mut self) {
         tokio::time::sleep(self.idle.get_or_insert(Backoff::new(POLL.0, POLL.1)).next_exact()).await;

@@ -55,7 +55,8 @@ pub struct BinlogDump {
     /// How long to wait for data before the stream is considered dead. `None` means three heartbeat intervals but at
     /// least 10 s, or the connection's read timeout if heartbeats are disabled.
     pub silence: Option<Duration>,
-    /// Stop at the end of the binlog instead of waiting for new events.
+    /// Stop at the end of the binlog instead of waiting for new events. After `KILL QUERY`, the dump stops early in the
+    /// same way. `BoundedDump` of `millstream-binlog` notices that, and continues.
     pub non_blocking: bool,
     /// Register as a replica, so that SHOW REPLICAS lists this client.
     pub register: bool,

@@ -66,7 +66,8 @@ impl BinlogStream {
     pub const HEAD: usize = 32;
 
     /// Returns the next event (header, body and checksum, without the protocol's status byte), or `None` at the end of
-    /// a non-blocking dump. Cancel safe: no data is lost, and the [silence timeout](BinlogDump::silence) keeps running.
+    /// a [non-blocking](BinlogDump::non_blocking) dump, which need not be the end of the binlog. Cancel safe: no data is
+    /// lost, and the [silence timeout](BinlogDump::silence) keeps running.
     ///
     /// The event is usually a zero-copy slice of the read buffer. An event gets its own buffer if it spans several
     /// frames (16 MiB or more), or if it exceeds 256 KiB and has not fully arrived yet. A slice keeps up to 256 KiB of

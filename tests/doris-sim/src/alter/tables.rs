@@ -57,7 +57,7 @@ impl Db {
             self.put(new, table);
             if swap {
                 self.put(old, with);
-            } else if !force {
+            } else if !force && release >= Release::V3_0 {
                 self.bin.push(old);
             }
         }

@@ -65,7 +65,7 @@ pub(super) fn backends(shared: &Shared) -> Outcome {
             cell("RemoteUsedCapacity", "0.000 "),
             cell("Tag", &location(&be.tag)),
             cell("ErrMsg", ""),
-            cell("Version", &format!("{}-sim", shared.opts.version)),
+            cell("Version", &format!("{}-sim", shared.opts().version)),
             cell("Status", &status),
             cell("HeartbeatFailureCounter", "0"),
             cell("NodeRole", "mix"),
@@ -104,7 +104,7 @@ pub(super) fn frontends(shared: &Shared) -> Outcome {
         cell("LastHeartbeat", &now),
         cell("IsHelper", "true"),
         cell("ErrMsg", ""),
-        cell("Version", &format!("{}-Unknown", shared.opts.version)),
+        cell("Version", &format!("{}-Unknown", shared.opts().version)),
         cell("CurrentConnected", "Yes"),
         ("LiveSince", None, V4_0),
     ];
@@ -177,7 +177,7 @@ pub(super) fn configuration(shared: &Shared, like: Option<&String>) -> Result<Ou
         rows.push(vec![Some(name), Some(value), some(setting.ty), flag('m'), flag('o'), some("")]);
     }
     // This setting exists only for tests; no release has it.
-    let (name, most) = ("max_sub_transactions_in_transaction_load", shared.opts.limits.sub_transactions);
+    let (name, most) = ("max_sub_transactions_in_transaction_load", shared.opts().limits.sub_transactions);
     if most != Limits::default().sub_transactions && fits_any_case(like, name) {
         rows.push(vec![some(name), Some(most.to_string()), some("int"), some("true"), some("true"), some("")]);
     }
@@ -187,7 +187,7 @@ pub(super) fn configuration(shared: &Shared, like: Option<&String>) -> Result<Ou
 
 /// A setting's value in this cluster.
 fn configured(shared: &Shared, setting: &Setting) -> String {
-    let limits = &shared.opts.limits;
+    let limits = &shared.opts().limits;
     match setting.name {
         "label_num_threshold" if limits.keep_count < usize::MAX => limits.keep_count.to_string(),
         "max_running_txn_num_per_db" => limits.running.to_string(),

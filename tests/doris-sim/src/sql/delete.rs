@@ -10,6 +10,7 @@ use super::{Fail, Outcome, Session};
 use crate::accounts::{On, Privileges};
 use crate::sql::errors::{Planner, sql_error};
 use crate::table::Model;
+use crate::types::ColType;
 use crate::{Release, Shared};
 
 pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<Expr>) -> Result<Outcome, Fail> {
@@ -20,6 +21,7 @@ pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<E
     filter.iter().for_each(|e| e.columns(&mut columns));
     let columns: Vec<String> = columns.into_iter().map(str::to_owned).collect();
     let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
+    let conditions = Vec::from_iter(filter.iter().flat_map(conjuncts));
     let all = Select::rows(name.clone(), filter);
     let found = shared.world().snapshot(&db, &name.table);
     let Some(found) = found else {
@@ -41,6 +43,10 @@ pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<E
         let who = &session.who.name;
         let text = format!("LOAD command denied to user '{who}'@'127.0.0.1' for table '{db}: {}'", name.table);
         return Err(sql_error(release, Planner::Tables, 1142, text));
+    }
+    if schema.model != Model::Unique && release >= Release::V3_0 {
+        check_predicates(release, &schema, &conditions)
+            .map_err(|text| sql_error(release, Planner::Tables, 1105, text))?;
     }
     let Selected::Scan(_, scan) = planned else { return Ok(Outcome::Ok(0)) };
     if schema.model == Model::Unique && !schema.merge_on_write() && columns.iter().any(|c| !is_key(&schema, c)) {
@@ -68,13 +74,65 @@ pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<E
         session.deleted_keys.as_ref().map_or_else(|| scan.hits(row), |keys| keys.contains(&key(&schema, row)))
     };
     let deleted = with_table(shared, session, name, |_, table| {
-        table.record_delete(shared.clock.now_ms(), &shared.opts.limits);
+        table.record_delete(shared.clock.now_ms(), &shared.opts().limits);
         table.delete(hits)
     })?;
     if schema.merge_on_write() && release >= Release::V3_0 {
         return Ok(Outcome::Remark(deleted, format!("{{'label':'{LABEL}', 'status':'VISIBLE', 'txnId':'{id}'}}")));
     }
     Ok(Outcome::Remark(0, by_conditions(&id)))
+}
+
+fn conjuncts(condition: &Expr) -> Vec<Expr> {
+    match condition {
+        Expr::Binary("AND", left, right) => [conjuncts(left), conjuncts(right)].concat(),
+        other => vec![other.clone()],
+    }
+}
+
+/// A stored predicate must compare the column itself. The planner casts it if a constant has another type, and removes a
+/// comparison that is always true. This rejects somewhat more than the FE.
+fn check_predicates(release: Release, schema: &crate::table::Schema, conditions: &[Expr]) -> Result<(), String> {
+    let is_always_true = |condition: &Expr| matches!(condition, Expr::Binary("<=", _, most) if matches!(&**most, Expr::Number(n) if *n == i64::MAX.to_string()));
+    if release >= Release::V4_0 && conditions.iter().all(is_always_true) {
+        return Err("delete command must contain filter".to_owned());
+    }
+
+    for condition in conditions {
+        let (column, constants) = match condition {
+            Expr::In(column, list) => (column, list.as_slice()),
+            Expr::Binary(_, column, constant) => (column, std::slice::from_ref(&**constant)),
+            _ => continue,
+        };
+        let Expr::Column { name, .. } = &**column else { continue };
+        let Some(ty) = schema.column(name).map(|at| &schema.columns[at].ty) else { continue };
+        if constants.iter().any(|constant| needs_cast(ty, constant)) {
+            return Err(format!(
+                "Delete fallback execution failed: delete command on with using clause only supports unique key model. \
+                 Initial predicate check failed: Left expr should be column name, predicate: cast({name} as ...)"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn needs_cast(ty: &ColType, constant: &Expr) -> bool {
+    let (text, is_quoted) = match constant {
+        Expr::Negative(number) => return needs_cast(ty, number),
+        Expr::Number(text) => (text, false),
+        Expr::Text(text) => (text, true),
+        _ => return false,
+    };
+    let whole_digits = text.trim_start_matches(['-', '0']).split('.').next().map_or(0, str::len);
+    match ty {
+        ColType::Boolean => !is_quoted || !["0", "1"].contains(&text.as_str()),
+        ColType::TinyInt => text.parse::<i8>().is_err(),
+        ColType::SmallInt => text.parse::<i16>().is_err(),
+        ColType::Int => text.parse::<i32>().is_err(),
+        ColType::BigInt => text.parse::<i64>().is_err(),
+        ColType::Decimal { precision, scale } => !is_quoted || whole_digits > usize::from(precision - scale),
+        _ => false,
+    }
 }
 
 fn key(schema: &crate::table::Schema, row: &[u8]) -> Vec<u8> {

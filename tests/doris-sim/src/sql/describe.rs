@@ -190,7 +190,8 @@ pub(super) fn create_table(shared: &Shared, session: &Session, s: &Schema) -> St
         let model = if s.model == Model::Unique { "UNIQUE" } else { "DUPLICATE" };
         out.push_str(&format!("{model} KEY({})\n", quoted(&keys)));
         if !s.cluster.is_empty() {
-            out.push_str(&format!("CLUSTER BY ({})\n", quoted(&s.cluster)));
+            let words = if shared.opts().is_4_1() { "ORDER BY" } else { "CLUSTER BY" };
+            out.push_str(&format!("{words} ({})\n", quoted(&s.cluster)));
         }
     }
     let comment = table_comment(release, s);
@@ -243,7 +244,7 @@ fn partitions(shared: &Shared, p: &Partitioning, s: &Schema) -> String {
     let list = matches!(p.parts.first(), Some(Partition { rows: PartitionRows::List(_), .. }));
     let mut out = match (p.auto, p.expression.as_str()) {
         (true, "") => format!("AUTO PARTITION BY LIST ({})\n(", quoted(&p.columns)),
-        (true, expression) if shared.opts.is_2_1_0() => format!("AUTO PARTITION BY RANGE {expression}\n("),
+        (true, expression) if shared.opts().is_2_1_0() => format!("AUTO PARTITION BY RANGE {expression}\n("),
         (true, expression) => format!("AUTO PARTITION BY RANGE ({expression})\n("),
         (false, _) if list => format!("PARTITION BY LIST ({})\n(", quoted(&p.columns)),
         (false, _) => format!("PARTITION BY RANGE({})\n(", quoted(&p.columns)),
@@ -347,7 +348,7 @@ fn properties<'a>(shared: &Shared, s: &'a Schema) -> Vec<(&'a str, String)> {
     for (name, usual) in [
         ("disable_auto_compaction", "false"),
         ("enable_single_replica_compaction", "false"),
-        ("group_commit_interval_ms", &shared.opts.default_group_interval_ms().to_string()),
+        ("group_commit_interval_ms", &shared.opts().default_group_interval_ms().to_string()),
         ("group_commit_data_bytes", "134217728"),
     ] {
         out.push((name, given(name).unwrap_or(usual).to_owned()));
@@ -363,8 +364,15 @@ fn properties<'a>(shared: &Shared, s: &'a Schema) -> Vec<(&'a str, String)> {
 
 /// How inverted indexes are stored.
 pub(super) fn index_format(release: Release, s: &Schema) -> &str {
-    let usual = if release >= Release::V4_0 { "V3" } else { "V2" };
-    s.property("inverted_index_storage_format").unwrap_or(usual)
+    s.property("inverted_index_storage_format").unwrap_or_else(|| usual_index_format(release.max(Release::V3_0)))
+}
+
+pub(crate) const fn usual_index_format(release: Release) -> &'static str {
+    match release {
+        Release::V2_1 => "V1",
+        Release::V3_0 | Release::V3_1 => "V2",
+        Release::V4_0 => "V3",
+    }
 }
 
 /// The `dynamic_partition.*` properties.

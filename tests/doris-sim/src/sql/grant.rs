@@ -201,7 +201,7 @@ fn check_name(shared: &Shared, who: &Identity) -> Result<(), Fail> {
         return Err(detail("Does not support anonymous user"));
     }
     // Before 4.0, the regular expression has `.-_`, which is a character range.
-    let old = shared.opts.release < Release::V4_0;
+    let old = shared.opts().release < Release::V4_0;
     let inside = |c: char| match c {
         '.'..='_' if old => true,
         '.' | '-' | '_' => !old,
@@ -274,7 +274,7 @@ pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Ou
                 return Err(coded(1141, "There is no such grant defined for user '%s' on host '%s'"));
             }
         }
-        Grant::ShowVaults if !shared.opts.cloud => {
+        Grant::ShowVaults if !shared.opts().cloud => {
             return Err(detail("Storage Vault is only supported for cloud mode"));
         }
         Grant::ShowVaults => {
@@ -285,7 +285,7 @@ pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Ou
             // The misspelling is Doris' own.
             return Ok(super::show::table(&["Name", "Id", "Propeties", "IsDefault"], Vec::from_iter(row)));
         }
-        Grant::ShowGroups if !shared.opts.cloud => {
+        Grant::ShowGroups if !shared.opts().cloud => {
             return Err(detail("the simulator does not list groups in coupled mode"));
         }
         Grant::ShowGroups => {
@@ -308,7 +308,7 @@ pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Ou
                 return Err(detail(format!("User: {who} does not exist")));
             }
             let shown = world.accounts.iter().filter(|a| wanted.as_ref().is_none_or(|who| a.who == *who));
-            return Ok(show(shared.opts.release, shown));
+            return Ok(show(shared.opts().release, shown));
         }
     }
     Ok(Outcome::Ok(0))

@@ -41,6 +41,7 @@ use super::Shared;
 use super::accounts::{Identity, Proof};
 use super::socket::Socket;
 pub(crate) use connections::Connections;
+pub(crate) use describe::usual_index_format;
 use lex::Token;
 pub(crate) use lex::like;
 use millstream_wire::codec::{ParseError, Reader};
@@ -126,7 +127,7 @@ pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>) {
 
 async fn session(stream: Socket, shared: &Arc<Shared>) -> io::Result<()> {
     let thread = NEXT_THREAD.fetch_add(1, Ordering::Relaxed);
-    let greeted = Wire::new(stream).login(thread, shared.opts.sql_tls.as_ref()).await?;
+    let greeted = Wire::new(stream).login(thread, shared.opts().sql_tls.as_ref()).await?;
     let Some((mut wire, login)) = greeted else { return Ok(()) };
     let proof = Proof::Scrambled(&login.proof, &login.salt);
     let who = shared.world().accounts.login(&login.user, &wire.peer(), proof);
@@ -452,7 +453,7 @@ pub(crate) fn stored_rows(
     let parser = parse::Parser::new(shared.release(), &format!("SELECT * FROM t WHERE {condition}"));
     if let parse::Statement::Select(query) = parser.and_then(|mut p| p.parse()).map_err(|e| e.text)?
         && let select::Selected::Scan(_, scan) =
-            select::select(shared, &session, &query, table, shared.opts.counting).map_err(|e| e.text)?
+            select::select(shared, &session, &query, table, shared.opts().counting).map_err(|e| e.text)?
     {
         return Ok(scan.rows().map(|(row, _)| row.to_vec()).collect());
     }

@@ -172,7 +172,7 @@ pub(super) fn table(
             continue;
         }
         for (table_name, t) in
-            db.tables.iter().filter(|(t, _)| passes(pushed.table.as_deref(), t, shared.opts.table_case))
+            db.tables.iter().filter(|(t, _)| passes(pushed.table.as_deref(), t, shared.opts().table_case))
         {
             if !world.accounts.may(&session.who, Privileges::SHOW, On::Table(db_name, table_name)) {
                 continue;

@@ -137,7 +137,7 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
                 needs_select(shared, session, table, &[])?;
             }
             let keeps_rows = db.eq_ignore_ascii_case("information_schema") || name.table == crate::knob::CLAIMS;
-            let counting = shared.opts.counting && !keeps_rows
+            let counting = shared.opts().counting && !keeps_rows
                 || shared.world().table(&db, &name.table).is_some_and(|t| t.usage.has_discarded_rows);
             let selected = select(shared, session, s, found, counting)?;
             needs_select(shared, session, table, &s.columns())?;

@@ -77,7 +77,9 @@ pub(super) fn run(shared: &Shared, session: &Session, db: Option<&str>, which: &
         sql_error(release, Planner::Commands, code, text)
     };
     // Doris 2.1.0 to 2.1.2 require no privilege.
-    if release <= Release::V3_0 && !shared.opts.is_2_1_0() && !shared.may(&session.who, Privileges::ADMIN, On::Cluster)
+    if release <= Release::V3_0
+        && !shared.opts().is_2_1_0()
+        && !shared.may(&session.who, Privileges::ADMIN, On::Cluster)
     {
         return Err(denied(1227, "Admin_priv", "for this "));
     }

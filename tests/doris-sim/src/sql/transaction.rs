@@ -140,7 +140,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     });
     if let Some(err) = err.or_else(|| shared.world().too_many_versions(&db, table, &loader.batch, now).then_some(-235))
     {
-        return fail(write_failed(shared.release(), id, err, shared.opts.limits.max_versions));
+        return fail(write_failed(shared.release(), id, err, shared.opts().limits.max_versions));
     }
     let flushed = loader.subcolumns.flush(&mut shared.world(), (&db, table), shared.release());
     if let Err(error) = flushed {
@@ -163,7 +163,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     if let Err(error) = done {
         return fail(shared.wording(&name).failed(&error).text);
     }
-    shared.schedule_publish(&db, table, &label, id, clock::millis(shared.opts.publish_delay));
+    shared.schedule_publish(&db, table, &label, id, clock::millis(shared.opts().publish_delay));
     Ok(Outcome::Committed(affected, Committed { db, names: name, label, id }))
 }
 
@@ -253,7 +253,7 @@ fn begin_insert(
             let id = world.dbs.get(&begun.db).map_or(0, |db| db.id);
             return failed(format!("Transaction insert must be in the same database, expect db_id={id}"));
         }
-        let most = shared.opts.limits.sub_transactions;
+        let most = shared.opts().limits.sub_transactions;
         if begun.parts.len() >= most {
             return failed(format!("Transaction load can not have more than {most} sub transactions"));
         }
@@ -298,7 +298,7 @@ pub(super) fn commit(shared: &Shared, session: &mut Session) -> Result<Outcome, 
         drop(shared.world().abort(&db, &Selector::Id(id), &text, now));
         return Err(detail(text));
     }
-    shared.schedule_publish(&db, &first, &label, id, clock::millis(shared.opts.publish_delay));
+    shared.schedule_publish(&db, &first, &label, id, clock::millis(shared.opts().publish_delay));
     if shared.reached(&names, &label, Op::Commit, LostAt::Committed, 0) {
         return Ok(Outcome::Lost);
     }
@@ -327,7 +327,7 @@ pub(super) fn rollback(shared: &Shared, session: &mut Session, reason: &str) -> 
 
 /// Handles a closed or broken connection.
 pub(super) fn session_ends(shared: &Shared, session: &mut Session) {
-    if shared.opts.rollback_on_client_gone {
+    if shared.opts().rollback_on_client_gone {
         rollback(shared, session, "connection is closed");
     }
 }

@@ -212,7 +212,7 @@ impl Scope<'_> {
         let skips = (self.release() < Release::V4_0 || !self.schema.columns.is_empty())
             && variables::is_on(self.release(), self.session, "debug_skip_fold_constant");
         // The table function `numbers` has one column.
-        let is_upgraded = self.shared.opts.has_upgraded_backends && self.schema.columns.len() > 1;
+        let is_upgraded = self.shared.opts().has_upgraded_backends && self.schema.columns.len() > 1;
         let release = if is_upgraded { Release::V4_0 } else { self.release() };
         let hand = FloatFormat::of(release, inner.is_constant() && !skips);
         Bound { node: Node::Written(hand, Box::new(inner)), ty }

@@ -132,7 +132,7 @@ fn value(shared: &Shared, values: &HashMap<String, String>, v: &Setting) -> Stri
         return version_comment(shared);
     }
     if v.name == "lower_case_table_names" {
-        return (shared.opts.table_case as u8).to_string();
+        return (shared.opts().table_case as u8).to_string();
     }
     values.get(v.name).map_or_else(|| v.default.to_owned(), Clone::clone)
 }
@@ -141,7 +141,7 @@ fn version_comment(shared: &Shared) -> String {
     let release = shared.release();
     let doris = if release < Release::V4_0 { "Doris" } else { "doris" };
     let cloud = if shared.is_cloud("") && release >= Release::V3_0 { " (Cloud Mode)" } else { "" };
-    format!("{doris} version {}-Unknown{cloud}", shared.opts.version)
+    format!("{doris} version {}-Unknown{cloud}", shared.opts().version)
 }
 
 /// `@@name`: its type, and its value.

@@ -25,7 +25,7 @@ impl Stream<'_> {
         mut reply: LoadReply,
     ) -> io::Result<After> {
         let (shared, is_async) = (self.shared, mode == GroupCommit::Async);
-        let publish_delay = shared.publish_delay(self.db, self.table, &self.label, millis(shared.opts.publish_delay));
+        let publish_delay = shared.publish_delay(self.db, self.table, &self.label, millis(shared.opts().publish_delay));
         let outcome = match self.join(Member { rows, bytes: reply.load_bytes, is_async, error, publish_delay }) {
             Ok(receipt) => {
                 (reply.txn_id, reply.label) = (receipt.txn.id, receipt.txn.label.clone());
@@ -49,7 +49,7 @@ impl Stream<'_> {
             wording: self.wording(),
             full: None,
         };
-        let (interval, now) = (shared.opts.default_group_interval_ms(), shared.clock.now_ms());
+        let (interval, now) = (shared.opts().default_group_interval_ms(), shared.clock.now_ms());
         let joined = shared
             .world()
             .open_group((self.db, self.table), self.index, load, interval, now)

@@ -63,6 +63,11 @@ async fn visible_behaviour_differs_by_release() {
              two phases on merge-on-write Success | rows without a JSON header 2 | running 10000"
         ),
         format!(
+            "V4_1: http://root:p@BE/api/d/a/_stream_load? | receive first | [LABEL_ALREADY_EXISTS]{err} {used}{open} | \
+             {err} transaction [7] not found | abort by label Success | \
+             two phases on merge-on-write Success | rows without a JSON header 2 | running 10000"
+        ),
+        format!(
             "Cloud: http://root:p@BE/api/d/a/_stream_load? | receive first | [LABEL_ALREADY_EXISTS]{err} {used}, status=[TXN_STATUS_PRECOMMITTED] | \
              {err} transaction [7] not found | abort by label Success | \
              two phases on merge-on-write Fail | rows without a JSON header 2 | running 10000"

@@ -2,10 +2,12 @@
 
 use serde_json::Value;
 
+const UNCORRECTED: &str = "is a history whose current rows may differ";
+
 /// A quarantined target, or a refused table.
 pub(crate) struct Advice {
     pub(crate) table: String,
-    /// The target's name; empty for a refused table, and for the histories of a table.
+    /// The target's name; empty for a refused table, and for skipped binlogs.
     pub(crate) target: String,
     /// The reason and the fix, as `status` reports them.
     pub(crate) text: String,
@@ -30,7 +32,8 @@ impl Advice {
         // Following the advice for a difference would hide it. Skipped binlogs are a choice that the test has made.
         let is_followed = |gap: &&Value| {
             let way_out = text(&gap["way_out"]);
-            way_out.contains("resync") && gap["differs"] != true && !way_out.contains("millstream accept")
+            let is_choice = way_out.contains("millstream accept") && !text(&gap["reason"]).contains(UNCORRECTED);
+            way_out.contains("resync") && gap["differs"] != true && gap["accepted"] != true && !is_choice
         };
         for gap in status["gaps"].as_array().into_iter().flatten().filter(is_followed) {
             let reason = text(&gap["reason"]);
@@ -42,11 +45,6 @@ impl Advice {
                     target: target.to_owned(),
                     text: format!("{reason} {}", text(&gap["way_out"])),
                 });
-            } else if gap["accepted"] == false
-                && let Some((table, _)) = reason.strip_prefix("the history of ").and_then(|rest| rest.split_once(' '))
-            {
-                let advice = format!("{reason} {}", text(&gap["way_out"]));
-                all.push(Self { table: table.to_owned(), target: String::new(), text: advice });
             }
         }
         all
@@ -65,7 +63,7 @@ impl Advice {
 
     /// Whether this is about a history that gets every change, but whose current rows are wrong.
     pub(crate) fn is_for_history(&self) -> bool {
-        self.text.starts_with("the history of ")
+        self.text.starts_with("the history of ") || self.text.contains(UNCORRECTED)
     }
 
     /// Whether `status` promises that the target recovers automatically.

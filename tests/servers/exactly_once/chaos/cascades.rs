@@ -1,5 +1,5 @@
-//! Tables with foreign key cascades, which the server does not write to the binlog. They have upsert targets and a
-//! mirror.
+//! Tables with foreign key cascades, which the server does not write to the binlog. They have upsert targets, histories
+//! and a mirror.
 
 use std::collections::BTreeMap;
 
@@ -29,8 +29,17 @@ pub(super) fn create(source: &mut Source<'_>, settings: &Settings) {
     }
 }
 
-pub(super) fn route() -> String {
-    format!("[[route]]\nmatch = \"{DATABASE}.fk_*\"\nto = \"up_{DATABASE}.{{table}}\"\n")
+/// A history needs full row images.
+pub(super) fn has_histories(settings: &Settings) -> bool {
+    settings.get("image") == "FULL"
+}
+
+pub(super) fn routes(settings: &Settings) -> String {
+    let history = |table| {
+        format!("[[route]]\nmatch = \"{DATABASE}.{table}\"\nto = \"log_{DATABASE}.{table}\"\nmode = \"append\"\n")
+    };
+    let histories = if has_histories(settings) { TABLES.map(history).concat() } else { String::new() };
+    format!("{histories}[[route]]\nmatch = \"{DATABASE}.fk_*\"\nto = \"up_{DATABASE}.{{table}}\"\n")
 }
 
 /// A few writes, and now and then a schema change.
@@ -54,29 +63,59 @@ fn mirror_statement(rng: &mut Rng) -> String {
     }
 }
 
-/// One line for each table that is wrong.
-pub(super) fn differences(server: &Server, doris: &DorisSim) -> Vec<String> {
-    let of_table = |table: &&str| {
-        let columns: Vec<String> = server
-            .sql(&format!("SHOW COLUMNS FROM {DATABASE}.{table}"))
-            .iter()
-            .map(|column| format!("`{}`", column[0]))
-            .collect();
-        let target = match doris.sql(&format!("SELECT {} FROM up_{DATABASE}.{table}", columns.join(", "))) {
-            Ok(rows) => rows,
-            Err(error) => return Some(error),
-        };
-        let text = |value: Option<String>| value.unwrap_or_else(|| "NULL".to_owned());
-        let mut surplus = BTreeMap::<Vec<String>, i64>::new();
-        for row in target {
-            *surplus.entry(row.into_iter().map(text).collect()).or_default() += 1;
+type Rows = Result<Vec<Vec<String>>, String>;
+
+fn read(doris: &DorisSim, query: &str) -> Rows {
+    let text = |value: Option<String>| value.unwrap_or_else(|| "NULL".to_owned());
+    Ok(doris.sql(query)?.into_iter().map(|row| row.into_iter().map(text).collect()).collect())
+}
+
+/// What the manual's query takes from a history.
+fn current_rows(doris: &DorisSim, table: &str, columns: &str) -> Rows {
+    let key_columns = if table == "fk_k" { 2 } else { 1 };
+    let mut changes = read(doris, &format!("SELECT _ms_seq, _ms_op, {columns} FROM log_{DATABASE}.{table}"))?;
+    changes.sort_by_key(|change| change[0].parse::<i64>().unwrap());
+
+    let mut newest = BTreeMap::new();
+    for change in changes {
+        let row = change[2..].to_vec();
+        match change[1].as_str() {
+            "t" => newest.clear(),
+            "d" => drop(newest.remove(&row[..key_columns])),
+            _ => drop(newest.insert(row[..key_columns].to_vec(), row)),
         }
-        for row in server.sql(&format!("SELECT * FROM {DATABASE}.{table}")) {
-            *surplus.entry(row).or_default() -= 1;
-        }
-        surplus.retain(|_, copies| *copies != 0);
-        (!surplus.is_empty()).then(|| format!("up_{DATABASE}.{table} has too many or too few copies: {surplus:?}"))
-    };
+    }
+    Ok(newest.into_values().collect())
+}
+
+fn difference(server: &Server, table: &str, target: &str, rows: Rows) -> Option<String> {
+    let mut surplus = BTreeMap::<Vec<String>, i64>::new();
+    match rows {
+        Ok(rows) => rows.into_iter().for_each(|row| *surplus.entry(row).or_default() += 1),
+        Err(error) => return Some(error),
+    }
+    for row in server.sql(&format!("SELECT * FROM {DATABASE}.{table}")) {
+        *surplus.entry(row).or_default() -= 1;
+    }
+
+    surplus.retain(|_, copies| *copies != 0);
+    (!surplus.is_empty()).then(|| format!("{target}_{DATABASE}.{table} has too many or too few copies: {surplus:?}"))
+}
+
+/// One line for each target that is wrong.
+pub(super) fn differences(server: &Server, doris: &DorisSim, settings: &Settings) -> Vec<String> {
     let has_mirror = !server.sql(&format!("SHOW TABLES FROM {DATABASE} LIKE '{MIRROR}'")).is_empty();
-    TABLES.iter().chain(has_mirror.then_some(&MIRROR)).filter_map(of_table).collect()
+
+    let mut wrong = Vec::new();
+    for table in TABLES.into_iter().chain(has_mirror.then_some(MIRROR)) {
+        let columns = server.sql(&format!("SHOW COLUMNS FROM {DATABASE}.{table}"));
+        let columns = Vec::from_iter(columns.iter().map(|column| format!("`{}`", column[0]))).join(", ");
+
+        let rows = read(doris, &format!("SELECT {columns} FROM up_{DATABASE}.{table}"));
+        wrong.extend(difference(server, table, "up", rows));
+        if has_histories(settings) && table != MIRROR {
+            wrong.extend(difference(server, table, "log", current_rows(doris, table, &columns)));
+        }
+    }
+    wrong
 }

@@ -42,6 +42,7 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("proxy_fault", 3, proxy_fault),
     kind("freeze_with_open_loads", 2, freeze_with_open_loads),
     kind("withhold_load", 2, withhold_load),
+    kind("erase", 3, super::erasure::event),
 ];
 
 /// The events that can recover a target, and so hide that it needs manual intervention.

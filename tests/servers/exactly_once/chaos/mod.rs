@@ -34,6 +34,7 @@
 pub(crate) mod advice;
 mod cascades;
 mod engines;
+mod erasure;
 mod events;
 mod heartbeat;
 mod hosts;

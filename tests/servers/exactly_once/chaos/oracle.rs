@@ -3,8 +3,8 @@
 //! An upsert target is compared value by value. A history is replayed: no change may be missing or repeated, each must follow the
 //! previous one of its row, each surviving row needs a snapshot row or an insert, and the result must be the source.
 //!
-//! The oracle does not see a lost snapshot row of an earlier generation or of a row that was deleted after a resync, or
-//! a wrong value in a history row that is older than a migration that has edited its copy.
+//! A correction, which has no GTID, must fit the row's presence, but cannot stand in for a change. The oracle does not see a
+//! lost snapshot row of an earlier generation or of a row that was deleted after a resync.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -71,7 +71,11 @@ fn read_source(server: &Server, table: &Table, target: &Target) -> Vec<Row> {
 fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<Row>, String> {
     let mut columns = columns_of(table, target);
     if target.is_history {
-        columns.extend(["_ms_seq", "_ms_op"].map(|name| Column { name: name.to_owned(), ty: "", since: 0 }));
+        columns.extend(["_ms_seq", "_ms_op", "_ms_gtid"].map(|name| Column {
+            name: name.to_owned(),
+            ty: "",
+            since: 0,
+        }));
     }
     let list: Vec<String> = columns.iter().map(|column| format!("`{}`", column.name)).collect();
 
@@ -96,24 +100,30 @@ pub(super) fn differences(server: &Server, doris: &DorisSim, table: &Table) -> V
     let of_target = |target: &Target| {
         let source = read_source(server, table, target);
         let wrong = match read_target(doris, table, target) {
-            Ok(rows) if target.is_history => [
-                unrecorded(doris, table, target, &rows),
-                lost(doris, table, target),
-                replay(table, target, &source, rows),
-            ]
-            .concat(),
-            Ok(rows) => [
-                unrecorded(doris, table, target, &rows),
-                compare(&source, rows, |_, _| true),
-                marks(doris, table, target),
-            ]
-            .concat(),
+            Ok(rows) if target.is_history => {
+                [unrecorded(doris, table, target, &rows), lost(doris, table, target), replay(table, &source, rows)]
+                    .concat()
+            }
+            Ok(rows) => {
+                [unrecorded(doris, table, target, &rows), compare(&source, rows), marks(doris, table, target)].concat()
+            }
             Err(error) => vec![error],
         };
+        let wrong = [wrong, untimed(doris, target)].concat();
         let first = wrong.iter().take(4).cloned().collect::<Vec<_>>().join("; ");
         (!wrong.is_empty()).then(|| format!("{} has {} difference(s): {first}", target.name, wrong.len()))
     };
     table.targets.iter().filter_map(of_target).collect()
+}
+
+fn untimed(doris: &DorisSim, target: &Target) -> Vec<String> {
+    if !target.has_load_time() {
+        return Vec::new();
+    }
+    match doris.sql(&format!("SELECT uid FROM {} WHERE {}", target.name, target.rows_where("_ms_loaded_at IS NULL"))) {
+        Ok(rows) => rows.iter().map(|row| format!("uid {row:?} has no load time")).collect(),
+        Err(error) => vec![error],
+    }
 }
 
 /// A row's integer key. A history keeps it in another column once a table with a wider key has replaced its source.
@@ -171,8 +181,8 @@ fn marks(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
     table.expected.iter().filter(is_last).filter_map(wrong).collect()
 }
 
-/// Lists the differences between source and target rows. `counts` selects the columns to compare in each source row.
-fn compare(source: &[Row], target: Vec<Row>, counts: impl Fn(&str, &Row) -> bool) -> Vec<String> {
+/// Lists the differences between source and target rows.
+fn compare(source: &[Row], target: Vec<Row>) -> Vec<String> {
     let mut by_uid: BTreeMap<u64, Vec<Row>> = BTreeMap::new();
     for row in target {
         by_uid.entry(number(&row, "uid")).or_default().push(row);
@@ -182,7 +192,7 @@ fn compare(source: &[Row], target: Vec<Row>, counts: impl Fn(&str, &Row) -> bool
         let uid = number(row, "uid");
         match by_uid.remove(&uid).unwrap_or_default().as_slice() {
             [found] => {
-                let unequal = row.iter().filter(|(column, value)| found[*column] != **value && counts(column, row));
+                let unequal = row.iter().filter(|(column, value)| found[*column] != **value);
                 wrong.extend(
                     unequal.map(|(column, value)| format!("uid {uid}: {column} is {:?}, not {value:?}", found[column])),
                 );
@@ -202,8 +212,8 @@ fn lost(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
 
     let mut seen = BTreeSet::new();
     for name in tables {
-        let query =
-            format!("SELECT uid, ver, _ms_op FROM {database}.{name} WHERE {}", target.rows_where("uid IS NOT NULL"));
+        let is_change = target.rows_where("_ms_gtid IS NOT NULL");
+        let query = format!("SELECT uid, ver, _ms_op FROM {database}.{name} WHERE {is_change}");
         for row in doris.sql(&query).unwrap_or_default() {
             if let [Some(uid), Some(ver), Some(op)] = &row[..]
                 && let (Ok(uid), Ok(ver)) = (uid.parse(), ver.parse())
@@ -219,10 +229,14 @@ fn lost(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
     missing.map(|change| format!("{change:?} is lost")).collect()
 }
 
-fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
+fn is_correction(row: &Row) -> bool {
+    row["_ms_op"] != "r" && row.get("_ms_gtid").is_some_and(|gtid| gtid == "NULL")
+}
+
+fn replay(table: &Table, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
     history.sort_by_key(|row| row["_ms_seq"].parse::<i64>().unwrap());
     let (mut wrong, mut seen) = (Vec::new(), BTreeSet::new());
-    for row in history.iter().filter(|row| !matches!(&*row["_ms_op"], "r" | "t")) {
+    for row in history.iter().filter(|row| !matches!(&*row["_ms_op"], "r" | "t") && !is_correction(row)) {
         let change = Change { uid: number(row, "uid"), ver: number(row, "ver"), is_delete: row["_ms_op"] == "d" };
         if !seen.insert(change) {
             wrong.push(format!("{change:?} is repeated"));
@@ -247,7 +261,8 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
         let follows = match op {
             // A history that is read again can have changes of a row before its snapshot row.
             _ if is_read_again && (is_first || is_first_read && before == Some(ver)) => true,
-            "r" | "c" => before.is_none() || table.may_repeat_rows,
+            "r" | "c" => before.is_none(),
+            _ if is_correction(&row) => before.is_some(),
             "u" => before.is_some_and(|before| before + 1 == ver),
             _ => before == Some(ver),
         };
@@ -262,12 +277,9 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
             state.insert(uid, row);
         }
     }
-    if table.may_repeat_rows {
-        state.retain(|uid, _| table.rows.get(uid).is_some_and(|row| target.has(row.ver)));
-    }
     let unintroduced = state.keys().filter(|uid| !introduced.contains(uid));
     wrong.extend(unintroduced.map(|uid| format!("uid {uid} has neither a snapshot row nor an insert")));
-    wrong.extend(compare(source, state.into_values().collect(), |_, row| number(row, "wid") > table.edited_at));
+    wrong.extend(compare(source, state.into_values().collect()));
     wrong
 }
 
@@ -295,7 +307,7 @@ fn a_history_that_was_read_again_may_differ_only_in_its_order() {
         let history = Vec::from_iter(entries.split(' ').map(|text| text.split_at(1)).enumerate().map(entry));
         let accepted = [false, true].map(|was_read_again| {
             table.was_read_again = was_read_again;
-            replay(&table, &table.targets[0], &[row(&[("ver", "2")])], history.clone()).is_empty()
+            replay(&table, &[row(&[("ver", "2")])], history.clone()).is_empty()
         });
         assert_eq!(accepted, expected, "{entries}");
     }

@@ -100,7 +100,7 @@ pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Fail
         let mut wrong: Vec<String> =
             tables.iter().flat_map(|table| oracle::differences(run.hosts.primary(), run.rig.sim(), table)).collect();
         wrong.extend(run.neighbor.differences(run.rig.sim())?);
-        wrong.extend(super::cascades::differences(run.hosts.primary(), run.rig.sim()));
+        wrong.extend(super::cascades::differences(run.hosts.primary(), run.rig.sim(), run.settings));
         wrong.extend(run.rotation.difference(run.hosts.primary(), run.rig.sim(), run.settings));
         Ok((!wrong.is_empty())
             .then(|| format!("wrong data, and `status` names no problem:\n{}\n{status}", wrong.join("\n"))))

@@ -99,6 +99,7 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     workload::create_missing(&mut tables, &mut source, &mut rng);
     cascades::create(&mut source, &settings);
     rotation::create(&mut source);
+    super::erasure::create(&mut source);
     let mut run = Run::new(&hosts, rig, (&settings, seed), &tables, &trace);
     hosts.prepare_standby();
     let result = rest::wait_for_start(&mut run).and_then(|()| {
@@ -162,7 +163,7 @@ impl<'r> Run<'r> {
             .iter()
             .filter(|t| !t.is_bystander)
             .map(|t| (t.to_string(), t.has_history()))
-            .chain(cascades::VICTIMS.map(|table| (format!("{DATABASE}.{table}"), false)))
+            .chain(cascades::VICTIMS.map(|table| (format!("{DATABASE}.{table}"), has_histories)))
             .chain(std::iter::repeat_n((heartbeat::TABLE.to_owned(), has_histories), 2))
             .collect();
         let engines = Engines::new("engine", (&config, settings.get("parking")), store, trace);

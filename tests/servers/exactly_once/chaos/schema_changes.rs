@@ -130,7 +130,7 @@ fn retype_key(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     };
     let ty = types[rng.usize(..types.len())];
     if source.attempt(&format!("ALTER TABLE {table} MODIFY {} {ty} NOT NULL", table.key_columns[0].name)) {
-        (table.key_columns[0].ty, table.round.changed_key) = (ty, true);
+        table.key_columns[0].ty = ty;
     }
 }
 
@@ -163,7 +163,7 @@ fn online_migration(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     // Sometimes change values in the copy. The binlog has no row events of the original table for this.
     let (at, _) = two_columns(table, rng);
     if rng.bool() && source.attempt(&format!("UPDATE {copy} SET {} = DEFAULT", table.columns[at].name)) {
-        (table.edited_at, table.round.had_unlogged_change) = (table.tick(), true);
+        table.round.had_unlogged_change = true;
     }
     source.run(&format!("RENAME TABLE {table} TO {old}, {copy} TO {table}"));
     source.run(&format!("DROP TABLE {old}"));

@@ -231,8 +231,9 @@ dir = "state"
         let period = self.verification_period().unwrap_or("never");
         let verify = format!("[verify]\nevery = \"{period}\"\nrows_per_second = {rate}\n");
         config = config.replace("[state]\n", &format!("{verify}[state]\n"));
-        config.push_str(&super::cascades::route());
+        config.push_str(&super::cascades::routes(self));
         config.push_str(&super::rotation::route());
+        config.push_str(&super::erasure::routes(self));
         for table in tables {
             for target in &table.targets {
                 let to = target.name.trim_end_matches("_ms_history");
@@ -255,6 +256,9 @@ dir = "state"
                         "columns.month = \"coalesce(date(from_unixtime(ver MOD 3 * 2678400)), '1970-01-01')\"\n",
                     );
                     config.push_str("partition = { by = \"month\", every = \"month\" }\n");
+                }
+                if target.has_load_time() {
+                    config.push_str("load_time = true\n");
                 }
                 if target.is_slow {
                     config.push_str("interval = \"3s\"\n");

@@ -59,6 +59,11 @@ impl Target {
         self.shard.map_or_else(|| condition.to_owned(), |shard| format!("_ms_shard = '{shard}' AND {condition}"))
     }
 
+    /// Whether the target has the setting `load_time`.
+    pub(super) const fn has_load_time(&self) -> bool {
+        self.is_slow || self.is_shaped || self.shard.is_some()
+    }
+
     /// Whether this version of a row passes the target's filter.
     pub(super) const fn has(&self, ver: u64) -> bool {
         !self.is_shaped || ver % 3 != 1
@@ -94,7 +99,6 @@ pub(super) struct Round {
     pub(super) changes: Vec<Change>,
     /// Whether a snapshot may have run, in which case the append target need not contain every change.
     pub(super) had_snapshot: bool,
-    pub(super) changed_key: bool,
     pub(super) had_unlogged_change: bool,
     pub(super) was_dropped: bool,
     /// Whether an ALTER may have changed the values of existing rows.
@@ -130,12 +134,8 @@ pub(super) struct Table {
     /// How many of them a stand-in may have lost to `schema.reloads = "replace"`.
     pub(super) reloaded_changes: usize,
     was_reloaded: bool,
-    /// Whether the table's key changed during a snapshot, which then repeats rows in the history.
-    pub(super) may_repeat_rows: bool,
     /// Whether the table was resynced or replaced. Its history can then have changes before their rows' snapshot.
     pub(super) was_read_again: bool,
-    /// The logical clock at which a migration has last changed values in its copy. No history learns of that.
-    pub(super) edited_at: u64,
 }
 
 pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
@@ -220,9 +220,7 @@ impl Table {
             expected: Vec::new(),
             reloaded_changes: 0,
             was_reloaded: false,
-            may_repeat_rows: false,
             was_read_again: false,
-            edited_at: 0,
         }
     }
 
@@ -288,9 +286,7 @@ impl Table {
     /// Adds the round's changes to those that the history must have, unless a snapshot may have absorbed them.
     pub(super) fn expect_round(&mut self, settings: &Settings) {
         let changes = std::mem::take(&mut self.round.changes);
-        if self.round.had_snapshot {
-            self.may_repeat_rows |= self.round.changed_key;
-        } else {
+        if !self.round.had_snapshot {
             self.expected.extend(changes);
         }
 

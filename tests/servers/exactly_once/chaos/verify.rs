@@ -17,6 +17,7 @@ const DIFFERENT: i32 = 3;
 pub(super) fn check(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> Result<(), Failure> {
     eventually(run, |run| Ok(run.is_running("verify").then(|| "`verify` does not end at rest".to_owned())))?;
     no_alarm_during_workload(run, tables)?;
+    super::erasure::check(run)?;
     let (output, _) = verdict(run, "")?;
     run.trace.count("verifications at rest", 1);
     if output.exit.code != EQUAL {
@@ -125,7 +126,7 @@ fn repairs_damage(run: &mut Run<'_>, tables: &[Table], rng: &mut Rng) -> Result<
 }
 
 fn finds_damaged_history(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> Result<(), Failure> {
-    let Some((table, target, uid)) = any_row(tables, true, rng).filter(|(table, ..)| !table.may_repeat_rows) else {
+    let Some((table, target, uid)) = any_row(tables, true, rng) else {
         return Ok(());
     };
     damage(run, table, target, &format!("uid = {uid} AND gen = {} LIMIT 1", table.generation), &Damage::Double);

@@ -58,6 +58,7 @@ pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, settings: &Se
             super::cascades::write(source, &mut others);
         }
         super::rotation::write(source, &mut others);
+        super::erasure::write(source);
         if restart_at == Some(step) {
             source.restart();
         }

@@ -70,6 +70,8 @@ pub(super) struct Settings {
     pub(super) is_keyed_by_uid: bool,
     /// `types` maps `BIGINT UNSIGNED`.
     pub(super) maps_types: bool,
+    /// `load_time = true`.
+    pub(super) has_load_time: bool,
     /// The configured number of buckets, which `resync --layout` applies.
     pub(super) buckets: Option<u32>,
 }
@@ -126,6 +128,8 @@ impl Cell {
             renames: false,
             is_keyed_by_uid: false,
             maps_types: false,
+            // About half of the test cases have it, and each one does so in every run.
+            has_load_time: !kind.has(Feature::Init) && combination.to_string().len().is_multiple_of(2),
             buckets: None,
         };
         let mut cell = Self {

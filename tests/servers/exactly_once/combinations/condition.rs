@@ -159,7 +159,9 @@ impl Condition {
             }
             Self::Skipped => {
                 purge(run);
-                run.pipeline.command("skip")?;
+                if run.pipeline.outputs().0.join("state").exists() {
+                    run.pipeline.command("skip")?;
+                }
                 run.start()
             }
         }

@@ -122,17 +122,19 @@ fn sections(shared: &Shared, cell: &Cell) -> String {
         (cell.has(Feature::MyIsam), "allow_read_lock = true"),
         (settings.drops.is_some(), &format!("drops = \"{}\"", settings.drops.unwrap_or_default())),
         (settings.excludes, "exclude = [\"note\"]"),
+        (settings.has_load_time, "load_time = true"),
         (settings.is_keyed_by_uid, "key = [\"uid\"]"),
     ]);
     if !table.is_empty() {
         text += &format!("[[table]]\n{matches}\n{table}");
     }
     let n = settings.input_suffix;
+    let mask = format!("columns.phone{n} = \"mask(phone{n}, 3, {})\"", settings.mask_tail);
     let shape = lines(&[
         (cell.is_append(), "mode = \"append\""),
         (cell.has(Feature::Shard), &format!("shard = \"{}{{table}}\"", settings.shard_prefix)),
         (cell.has(Feature::Filter), &format!("filter = \"flag{n} <> {}\"", settings.rejected_flag)),
-        (cell.has(Feature::Mask), &format!("columns.phone{n} = \"mask(phone{n}, 3, {})\"", settings.mask_tail)),
+        (cell.has(Feature::Mask), &mask),
         (cell.has(Feature::KeepDeleted), "keep_deleted = \"true\""),
         (cell.has(Feature::Partitioned), &format!("partition = {{ by = \"day{n}\", every = \"month\" }}")),
         (settings.buckets.is_some(), &format!("buckets = {}", settings.buckets.unwrap_or_default())),
@@ -143,6 +145,12 @@ fn sections(shared: &Shared, cell: &Cell) -> String {
     let to = if cell.has(Feature::Shard) { format!("{prefix}merged") } else { "{table}".to_owned() };
     for route in &settings.routes {
         text += &format!("[[route]]\n{matches}\nto = \"{DORIS_DATABASE}.{to}{route}\"\n{shape}");
+    }
+
+    // A history gets its cascades from an upsert target.
+    if cell.is_append() && cell.has(Feature::Cascade) {
+        text += &format!("[[route]]\n{matches}\nto = \"{DORIS_DATABASE}.{{table}}_current\"\n");
+        text += &lines(&[(cell.has(Feature::Mask), &mask)]);
     }
     text
 }

@@ -41,7 +41,11 @@ pub(super) fn rows(doris: &DorisSim, cell: &Cell) -> BTreeSet<String> {
             return Some(format!("uid {} of {shard:?}", row.get("uid")?));
         }
         let change = row.get("_ms_op").filter(|op| *op != "r");
-        let when = change.or_else(|| row.get("_ms_deleted_at").filter(|time| *time != "NULL"))?;
+        let time = row.get("_ms_deleted_at").map(String::as_str).filter(|time| *time != "NULL");
+        // Another time zone changes the day and the hour.
+        let time =
+            if event.name == "set_time_zone" { time.and_then(|time| Some(time.split_once(':')?.1)) } else { time };
+        let when = change.map(String::as_str).or(time)?;
         Some(format!("uid {} of {shard:?} in step {}: {when}", row.get("uid")?, row.get("step")?))
     };
     tables.filter_map(|table| oracle::read(doris, &table)).flatten().filter_map(kept).collect()

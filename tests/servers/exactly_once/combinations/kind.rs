@@ -59,7 +59,7 @@ const FEATURES: [(Feature, &str); 16] = [
 ];
 
 /// The pairs that the manual or the server rules out.
-const INVALID: [(Feature, Feature); 26] = [
+const INVALID: [(Feature, Feature); 25] = [
     (Init, Never),
     // These would only repeat `Keyless`, because such a table gets a history.
     (History, Keyless),
@@ -71,7 +71,6 @@ const INVALID: [(Feature, Feature); 26] = [
     (Mirror, Never),
     // These need an upsert target.
     (History, KeepDeleted),
-    (History, Cascade),
     (Keyless, KeepDeleted),
     (Keyless, Cascade),
     // `keep_deleted` cannot be combined with a full table scan.

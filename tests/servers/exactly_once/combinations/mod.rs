@@ -20,6 +20,7 @@
 //! |---|---|
 //! | `COMBINATIONS` | makes the long test run all cells that match these [patterns](lists), separated by spaces; after the word `pairwise`, only the chosen ones |
 //! | `COMBINATIONS_WORKERS` | how many pipelines run at a time, each with its own server |
+//! | `COMBINATIONS_DONE` | how many batches an interrupted run has done; this one continues after them |
 //! | `COMBINATIONS_PATIENCE` | seconds without progress until a cell fails |
 
 mod batch;
@@ -38,6 +39,7 @@ mod planted;
 mod prediction;
 mod recovery;
 mod report;
+mod requests;
 mod run;
 mod secrets;
 mod settle;
@@ -125,7 +127,8 @@ fn run_batches(plan: &[(Vec<Combination>, Duration)]) {
     engine::binary();
     let (known, began) = (lists::known_failures(), Instant::now());
     assert!(!plan.is_empty(), "no cell is selected");
-    let (queue, verdicts) = (Mutex::new(plan.iter().enumerate()), Mutex::new(Vec::<Verdict>::new()));
+    let done = usize::try_from(number("COMBINATIONS_DONE").unwrap_or(0)).unwrap();
+    let (queue, verdicts) = (Mutex::new(plan.iter().enumerate().skip(done)), Mutex::new(Vec::<Verdict>::new()));
     let next = || queue.lock().unwrap().next();
     let work = || {
         let Some(server) = start_server() else { return };

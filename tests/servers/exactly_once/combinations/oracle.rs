@@ -21,8 +21,6 @@ pub(super) type Row = BTreeMap<String, String>;
 pub(super) struct Leeway {
     extra: Option<Step>,
     missing: Option<Step>,
-    /// The target columns whose values may differ.
-    values: Vec<(&'static str, Step)>,
 }
 
 impl Leeway {
@@ -33,15 +31,11 @@ impl Leeway {
     }
 
     pub(super) const fn allows_any(&self) -> bool {
-        self.extra.is_some() || self.missing.is_some() || !self.values.is_empty()
+        self.extra.is_some() || self.missing.is_some()
     }
 
     pub(super) fn may_lack(&mut self, until: Step) {
         self.missing = self.missing.max(Some(until));
-    }
-
-    pub(super) fn may_differ(&mut self, column: &'static str, until: Step) {
-        self.values.push((column, until));
     }
 }
 
@@ -101,6 +95,10 @@ pub(super) fn difference(doris: &DorisSim, cell: &Cell, target: &Target<'_>, exp
         wrong.extend(stranger.map(|row| format!("a row has the unknown shard {:?}", row.get("_ms_shard"))));
         rows.retain(|row| row.get("_ms_shard") == Some(shard));
     }
+    if cell.settings.has_load_time && cell.combination.event.name != "toggle_load_time" {
+        let untimed = rows.iter().find(|row| row.get("_ms_loaded_at").is_none_or(|time| time == "NULL"));
+        wrong.extend(untimed.map(|row| format!("uid {} has no load time", number(row, "uid"))));
+    }
     rows.retain(|row| row.get("_ms_deleted_at").is_none_or(|time| time == "NULL"));
     if cell.is_append() {
         rows = replay(rows, &mut wrong);
@@ -143,7 +141,9 @@ fn replay(mut history: Vec<Row>, wrong: &mut Vec<String>) -> Vec<Row> {
             state.clear();
             continue;
         }
-        if op != "r" && !seen.insert((uid, step, op.clone())) {
+        // A correction has no GTID, and can repeat the step of the row that it replaces.
+        let is_correction = op == "u" && row.get("_ms_gtid").is_some_and(|gtid| gtid == "NULL");
+        if op != "r" && !is_correction && !seen.insert((uid, step, op.clone())) {
             wrong.push(format!("change {op:?} of uid {uid} is repeated"));
         }
         if op == "d" {
@@ -171,10 +171,7 @@ fn compare(expected: &[Row], rows: Vec<Row>, leeway: &Leeway, wrong: &mut Vec<St
             [] if is_covered(row, leeway.missing) => {}
             [] => wrong.push(format!("uid {uid} is missing")),
             [found] => {
-                let may_differ = |column: &str| {
-                    leeway.values.iter().any(|(name, until)| *name == column && is_covered(row, Some(*until)))
-                };
-                let unequal = row.iter().find(|(name, value)| found.get(*name) != Some(value) && !may_differ(name));
+                let unequal = row.iter().find(|(name, value)| found.get(*name) != Some(value));
                 wrong.extend(
                     unequal.map(|(name, value)| format!("uid {uid}: {name} is {:?}, not {value:?}", found.get(name))),
                 );

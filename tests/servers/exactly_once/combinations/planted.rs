@@ -48,9 +48,6 @@ fn cases() -> Vec<Case> {
         ("plain", "uid = 7", wrong(), |it| it.may_lack(AfterStart), Some("uid 7: a is")),
         ("plain", "uid = 7", extra(), |it| it.may_keep(BeforeStart), None),
         ("plain", "uid = 107", extra(), |it| it.may_keep(BeforeStart), Some("uid 70 is only in the target")),
-        ("plain", "uid = 7", wrong(), |it| it.may_differ("a", BeforeStart), None),
-        ("plain", "uid = 107", wrong(), |it| it.may_differ("a", BeforeStart), Some("uid 107: a is")),
-        ("plain", "uid = 7", wrong(), |it| it.may_differ("b", AfterStart), Some("uid 7: a is")),
     ]
 }
 

@@ -1,6 +1,7 @@
 //! Compares what `check` predicted for each target with what startup then did.
 
 use super::Stop;
+use super::condition::Condition;
 use super::events::Event;
 use super::kind::Feature;
 use super::run::Run;
@@ -27,7 +28,9 @@ impl Run<'_> {
                 let was_read =
                     earlier.chain([table_in(&status, &table)]).any(|it| it["snapshot_rows"].as_u64() > Some(0));
                 let is_stopped = named.iter().any(|advice| advice.table == table && !advice.is_for_history());
-                let is_read_as_predicted = if was_read { reads } else { !reads || may_not_read || is_stopped };
+                // Only the comparison after a gap shows whether a mirror must be rebuilt.
+                let may_read = reads || cell.has(Feature::Mirror) && cell.combination.condition == Condition::Skipped;
+                let is_read_as_predicted = if was_read { may_read } else { !reads || may_not_read || is_stopped };
                 // No event removes the cause of a quarantine, so a retry fails again.
                 let stops = actions.contains(&"rejected") || actions.contains(&"retried");
                 if actions.is_empty() || stops != is_stopped || !is_read_as_predicted {

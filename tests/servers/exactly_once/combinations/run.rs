@@ -186,6 +186,7 @@ impl<'s> Run<'s> {
         self.write(Step::AfterRecovery);
         self.check_completeness(true)?;
         self.settle(Goal::Equal)?;
+        self.request_rows()?;
 
         self.start()?;
         self.write(Step::AfterRestart);
@@ -209,8 +210,9 @@ impl<'s> Run<'s> {
         let alarms = alarms_in(self.pipeline.outputs().1);
         for cell in &mut self.cells {
             let event = cell.combination.event;
-            let is_damaged =
-                event.is_in_doris() || matches!(event.action, Action::Resync(_)) || event.name.contains("unlogged");
+            let is_damaged = event.is_in_doris()
+                || matches!(event.action, Action::Resync(_) | Action::RepairRange)
+                || event.name.contains("unlogged");
             if is_damaged || cell.tables.iter().any(|table| table.leeway.allows_any()) {
                 continue;
             }
@@ -254,7 +256,12 @@ impl<'s> Run<'s> {
                 }
                 Action::SwitchOver => self.switch_over(),
                 Action::Restore if number == 0 => self.restore_targets()?,
-                Action::Restore | Action::RotatePasswords | Action::Wait | Action::EditAndUndo(_) => {}
+                Action::Erase => statements += &super::requests::delete_quiet_row(cell),
+                Action::Restore
+                | Action::RotatePasswords
+                | Action::Wait
+                | Action::EditAndUndo(_)
+                | Action::RepairRange => {}
             }
         }
         self.pipeline.note(format!("events\n{statements}"));
@@ -265,6 +272,10 @@ impl<'s> Run<'s> {
             Some(Restart::Killed) => self.pipeline.kill(),
             Some(Restart::TimeZone(zone)) => (self.shared.time_zone, self.has_new_settings) = (zone, true),
             Some(Restart::Resync(command)) => {
+                // A pause survives the restart, and the emptied bystander needs its snapshot.
+                if was_running && command.contains("--truncate") {
+                    self.pipeline.command("resume")?;
+                }
                 self.pipeline.stop()?;
                 self.pipeline.command(command)?;
                 self.end_throttle();
@@ -367,20 +378,11 @@ impl<'s> Run<'s> {
         Ok(())
     }
 
-    /// Records that the binlog around the event is never read. Append targets may then lack those changes, and so may
-    /// every target if snapshots are disabled.
+    /// Records that the binlog around the event is never read. Without snapshots, targets then lack those changes.
     pub(super) fn skip_changes(&mut self) {
         self.has_lost_binlog = !self.shared.rebuilds_if_purged;
-        for cell in &mut self.cells {
-            let (is_append, is_never) = (cell.is_append(), cell.has(Feature::Never));
-            for leeway in cell.tables.iter_mut().map(|table| &mut table.leeway) {
-                if is_append {
-                    leeway.may_keep(Step::AfterEvent);
-                }
-                if is_never {
-                    leeway.may_lack(Step::AfterEvent);
-                }
-            }
+        for cell in self.cells.iter_mut().filter(|cell| cell.has(Feature::Never)) {
+            cell.tables.iter_mut().for_each(|table| table.leeway.may_lack(Step::AfterEvent));
         }
     }
 

@@ -158,6 +158,10 @@ impl Run<'_> {
         if goal == Goal::Current && is_behind {
             return None;
         }
+        // A renamed table waits for its quarantined history, which `status` names under the former name.
+        if goal == Goal::EqualOrNamed && reason.contains("waits until the history") && !named.is_empty() {
+            return None;
+        }
         if let Some(busy) = busy_table(cell, status).filter(|_| goal != Goal::Current) {
             return Some(busy);
         }

@@ -19,6 +19,11 @@ fn migrated_without_a_scan() {
 }
 
 #[test]
+fn erased_and_repaired() {
+    run("live,rebuilding/erase,repair_range/plain,history,shard,filter+mask,keep_deleted+partitioned,mirror,atomic");
+}
+
+#[test]
 fn copied() {
     run("live,stopped,purged/copy/mask,filter+mask,mask+shard");
 }
@@ -67,6 +72,12 @@ fn stopped() {
 #[test(long)]
 fn skipped() {
     run("skipped/add_index,add_column,drop_create,truncate,swap/plain,history,shard,filter+mask");
+}
+
+/// The gap must not make the filtered table look like a new copy of the masked one.
+#[test(long)]
+fn similar_tables_after_a_gap() {
+    run("autorebuild,purged/add_index/history+filter,history+mask");
 }
 
 #[test(long)]

@@ -32,7 +32,7 @@ fn collated_table(database: &'static str) -> Option<Rig> {
 }
 
 /// Pauses a chunk after its SELECT, and changes rows below, in and above it until a binlog event waits for
-/// collation weights. Returns the gates of the request, which must log in, and of the chunk.
+/// collation weights. Returns the gates of the request and of the chunk.
 fn wait_for_weights(rig: &Rig, run: &Run, round: u32) -> (GateId, GateId) {
     let chunk = run.script.gate(|seen| seen.point == Point::AfterSelect && seen.range.lo.is_some());
     run.script.reached(chunk);
@@ -46,6 +46,12 @@ fn wait_for_weights(rig: &Rig, run: &Run, round: u32) -> (GateId, GateId) {
         round + 10,
     ));
     run.script.reached(weights);
+    (weights, chunk)
+}
+
+/// Like [`wait_for_weights`], for a request that must log in.
+fn wait_for_login(rig: &Rig, run: &Run) -> (GateId, GateId) {
+    let (weights, chunk) = wait_for_weights(rig, run, 1);
     (empty_the_pool(rig, run, weights), chunk)
 }
 
@@ -61,6 +67,8 @@ fn empty_the_pool(rig: &Rig, run: &Run, gate: GateId) -> GateId {
         threads("SELECT TABLE_SCHEMA%PARTITIONS%").iter().any(|thread| pool().contains(thread))
     });
 
+    // A query whose connection is killed would otherwise open another one.
+    rig.source_proxy().refuse();
     let pool = pool();
     let of_chunk = threads("SELECT %`v`%FORCE INDEX%").into_iter().rfind(|thread| pool.contains(thread)).unwrap();
     let open = rig.server.sql("SELECT id FROM information_schema.PROCESSLIST").concat();
@@ -68,7 +76,6 @@ fn empty_the_pool(rig: &Rig, run: &Run, gate: GateId) -> GateId {
         rig.server.sql(&format!("KILL {thread}"));
     }
 
-    rig.source_proxy().refuse();
     let next = weights(run);
     run.script.open(gate, Action::GoOn);
     run.script.reached(next);
@@ -91,7 +98,7 @@ fn weights(run: &Run) -> GateId {
 fn weights_request_survives_a_disconnect_at_any_stage() {
     let Some(rig) = collated_table(server::database()) else { return };
     let run = Run::start(&rig);
-    let (mut at, chunk) = wait_for_weights(&rig, &run, 1);
+    let (mut at, chunk) = wait_for_login(&rig, &run);
     // Cut during the greeting, the login, the session setup and the reply.
     for bytes in [1, 80, 150, 300, 600, 900] {
         let cuts = rig.source_proxy().stats().cut;
@@ -115,7 +122,7 @@ fn weights_request_survives_a_disconnect_at_any_stage() {
 fn weights_reply_after_a_stream_disconnect_is_harmless() {
     let Some(rig) = collated_table(server::database()) else { return };
     let run = Run::start(&rig);
-    let (at, chunk) = wait_for_weights(&rig, &run, 1);
+    let (at, chunk) = wait_for_login(&rig, &run);
     // The weights connection hangs in its login. Then all connections are cut, which discards the waiting event.
     let accepted = rig.source_proxy().stats().accepted;
     rig.source_proxy().freeze();
@@ -140,7 +147,7 @@ fn weights_from_another_server_are_not_used() {
     let Some(rig) = collated_table(server::database()) else { return };
     let Some(other) = server::or_skip(Server::start(ServerOptions::new())) else { return };
     let run = Run::start(&rig);
-    let (at, chunk) = wait_for_weights(&rig, &run, 1);
+    let (at, chunk) = wait_for_login(&rig, &run);
     let accepted = rig.source_proxy().stats().accepted;
     rig.source_proxy().freeze();
     rig.source_proxy().retarget(SocketAddr::from(([127, 0, 0, 1], other.port())));
@@ -162,7 +169,7 @@ fn rejected_weights_login_is_retried_and_loses_nothing() {
     );
     rig.source_url = format!("mysql://weigh_lock:w@127.0.0.1:{}", rig.source_proxy().port());
     let run = Run::start(&rig);
-    let (at, chunk) = wait_for_weights(&rig, &run, 1);
+    let (at, chunk) = wait_for_login(&rig, &run);
     let denied = || rig.server.sql("SHOW GLOBAL STATUS LIKE 'Locked_connects'");
     let before = denied();
     rig.server.sql("ALTER USER weigh_lock ACCOUNT LOCK");

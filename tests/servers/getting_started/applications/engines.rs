@@ -112,6 +112,21 @@ fn rows_that_were_rolled_back_do_not_arrive() {
 }
 
 #[test]
+fn a_stop_during_a_planned_restart_is_no_error() {
+    let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql9))) else { return };
+    let Some(mut rig) = Rig::create(&server, "app_planned", &table("h", "MEMORY")) else { return };
+    allow(&mut rig);
+    let mut engine = rig.start();
+    rig.wait_for_rows(&mut engine, &rig.up, "h", 2);
+
+    server.restart().unwrap();
+    engine.logs("its MEMORY tables will be compared");
+    engine.stop();
+    expect(&rig, VERIFY, 0, &[]);
+    assert_eq!(rig.row_count(&rig.up, "h"), 0);
+}
+
+#[test]
 fn memory_table_target_is_emptied_after_a_server_restart() {
     for flavor in flavors(
         Flavor::Mysql9,

@@ -73,6 +73,7 @@ fn readers_see_the_old_table_until_the_new_one_is_complete() {
         rig.succeeds(&["pause", "snapshots"]);
         engine.wait_until("new table", || rig.sim().tables(&rig.up).iter().any(|t| t.starts_with("ms_new_")));
         engine.kill9().unwrap();
+        rig.succeeds(&["resume"]);
         if !rig.differences("t").is_empty() {
             assert_says(&old_tool_loads(&rig, "t", 98), &["Success"]);
             assert_eq!(rig.row_count(&rig.up, "t"), 2);

@@ -30,6 +30,23 @@ fn the_rows_of_a_shard_move_if_it_is_created_again_or_renamed_away() {
 }
 
 #[test]
+fn the_moved_rows_of_a_shard_have_its_changes_between_a_rename_and_the_drop() {
+    let Some(rig) = fixture("renamed", &plain(&["m_1", "m_2", "m_3", "m_4"])) else { return };
+    rig.run_well();
+    rig.source_sql(
+        "RENAME TABLE m_1 TO m_5; INSERT INTO m_5 SET id = 3, v = 30; UPDATE m_5 SET v = 0 WHERE id = 1;
+         DELETE FROM m_5 WHERE id = 2; DROP TABLE m_5;
+         RENAME TABLE m_2 TO m_6; DELETE FROM m_6 WHERE id = 1; CREATE OR REPLACE TABLE m_6 LIKE m_4;
+         INSERT INTO m_6 SET id = 4, v = 40;
+         RENAME TABLE m_3 TO m_7; DELETE FROM m_7 WHERE id = 1; RENAME TABLE m_7 TO m_8",
+    );
+    rig.run_well();
+    assert_eq!(select(&rig, "_ms_shard, id", "m"), "m_4 1, m_4 2, m_6 4, m_8 2");
+    assert_eq!(select(&rig, "_ms_shard, id, v", "m_ms_dropped"), "m_5 1 0, m_5 3 30, m_6 2 20");
+    assert_eq!(tables(&rig), ["m", "m_ms_dropped"]);
+}
+
+#[test]
 fn the_target_of_a_dropped_table_gets_a_dated_name_unless_it_has_a_successor() {
     let Some(mut rig) = fixture("gone", &plain(&["gone", "replaced", "other"])) else { return };
     rig.run_well();

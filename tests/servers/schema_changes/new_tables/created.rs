@@ -158,3 +158,46 @@ fn a_statement_during_the_description_of_a_new_table_costs_no_change() {
         assert!(rig.source_sql("SHOW TABLES LIKE 'a'").is_empty() || rig.source_sql("DESC a").len() == 1);
     }
 }
+
+#[test]
+fn the_partitions_of_a_new_table_come_from_its_statements() {
+    let ranges = "(PARTITION a VALUES LESS THAN (2), PARTITION b VALUES LESS THAN (9))";
+    for mut rig in rigs("new_parts", &format!("CREATE TABLE old (id INT PRIMARY KEY) PARTITION BY RANGE (id) {ranges}"))
+    {
+        rig.appends = false;
+        rig.run_well();
+        rig.source_sql(&format!(
+            "CREATE TABLE written (id INT PRIMARY KEY) PARTITION BY RANGE (ID) {ranges};
+             CREATE TABLE copied LIKE old;
+             CREATE TABLE hashed (id INT PRIMARY KEY) PARTITION BY HASH (id) (PARTITION b, PARTITION a);
+             CREATE TABLE altered (id INT PRIMARY KEY);
+             ALTER TABLE altered PARTITION BY RANGE (id) (PARTITION z VALUES LESS THAN (9));
+             ALTER TABLE altered REORGANIZE PARTITION z INTO {ranges};
+             ALTER TABLE altered ADD v INT"
+        ));
+
+        let names = ["written", "copied", "hashed", "altered"];
+        for t in names {
+            rig.source_sql(&format!(
+                "INSERT INTO {t} (id) VALUES (1), (2), (4); ALTER TABLE {t} TRUNCATE PARTITION a; DELETE FROM {t} WHERE id = 2"
+            ));
+        }
+        run_without_reading(&rig);
+
+        for t in names {
+            assert_eq!([select(&rig, "id", t), select(&rig, "id", &format!("{t}_ms_dropped"))], ["4", "1"], "{t}");
+        }
+    }
+}
+
+#[test]
+fn a_drop_needs_no_answer_from_the_catalog() {
+    let Some(mut rig) = fixture("unasked", &(filled("t") + &filled("other"))) else { return };
+    rig.add_source_proxy();
+    rig.go_live();
+    rig.source_proxy().refuse();
+
+    rig.source_sql("DROP TABLE t; INSERT INTO other VALUES (4, 'd')");
+    rig.logs("table dropped or renamed in the source");
+    rig.until("the row", || rig.row_count(&rig.up, "other") == 4);
+}

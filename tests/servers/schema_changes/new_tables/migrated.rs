@@ -1,5 +1,6 @@
 //! Online migrations, whose shadow table is replicated. The statements are those of gh-ost.
 
+use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::{Rig, rigs};
 
 use super::{filled, fixture, run_without_reading, select, tables};
@@ -164,4 +165,30 @@ fn a_column_that_only_doris_has_stops_no_migration() {
         assert_eq!(select(&rig, "id, own", "t"), rows);
     }
     rig.succeeds(&["run", "--until", "current", "--verify"]);
+}
+
+#[test]
+fn a_partition_is_dropped_right_after_the_cut_over() {
+    let Some(rig) = fixture("partitioned", &filled("t")) else { return };
+    rig.run_well();
+    let ranges = "PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (2), PARTITION b VALUES LESS THAN (9))";
+    rig.source_sql(&(begin(&format!("MODIFY id BIGINT {ranges}")) + &copy("id, v", "TRUE") + CUT_OVER));
+    rig.source_sql("ALTER TABLE t DROP PARTITION a; DELETE FROM t WHERE id = 2");
+
+    run_without_reading(&rig);
+    assert_eq!([select(&rig, "id", "t"), select(&rig, "id", "t_ms_dropped")], ["3", "1"]);
+}
+
+#[test]
+fn a_shadow_table_that_is_given_up_before_it_is_added_leaves_no_work_table() {
+    let Some(rig) = fixture("never_added", &filled("t")) else { return };
+    rig.go_live();
+    let fault = Fault::NthStatementFails { skip: 0, message: "timed out".to_owned(), applied: true };
+    rig.sim().set(Knob::once(fault).table("CREATE TABLE"));
+    rig.source_sql(&(begin("ADD a INT") + &copy("id, v", "TRUE")));
+    rig.until("the work table", || rig.sim().knobs_fired() > 0);
+
+    rig.source_sql("DROP TABLE _t_gho; DELETE FROM t WHERE id = 1");
+    rig.catch_up(&["t"]);
+    assert_eq!(tables(&rig), ["t"]);
 }

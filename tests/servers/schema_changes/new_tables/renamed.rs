@@ -106,3 +106,43 @@ fn other_settings_need_a_snapshot_and_are_reported() {
     assert_eq!(select(&rig, "twice", "u"), "2, 4, 6");
     assert!(!rig.status_text().contains("was renamed"));
 }
+
+#[test]
+fn a_history_has_no_gap_after_a_migration_and_two_swaps_in_one_stop() {
+    let Some(mut rig) = fixture("backlog", &filled("t")) else { return };
+    rig.appends = true;
+    rig.run_well();
+    rig.source_sql(
+        "CREATE TABLE _t_gho LIKE t; ALTER TABLE _t_gho ADD z INT; INSERT INTO _t_gho (id, v) SELECT id, v FROM t;
+         RENAME TABLE t TO _t_del, _t_gho TO t; DROP TABLE _t_del",
+    );
+    for id in [4, 5] {
+        rig.source_sql(&format!(
+            "CREATE TABLE next LIKE t; INSERT INTO next (id) VALUES ({id}); RENAME TABLE t TO last, next TO t;
+             DROP TABLE last; UPDATE t SET v = 'z'"
+        ));
+    }
+
+    rig.ends_equal(&["t"]);
+    assert!(rig.history("t").starts_with("r1 r2 r3 t u4"), "{}", rig.history("t"));
+    assert!(rig.history_ends_true("t"));
+    let gaps = rig.status()["gaps"].take();
+    assert!(gaps.as_array().is_none_or(Vec::is_empty), "{gaps}");
+}
+
+#[test]
+fn a_renamed_table_follows_the_reorganization_of_its_partitions() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (9));
+                 INSERT INTO t VALUES (1), (5)";
+    let Some(rig) = fixture("reorganized", table) else { return };
+    rig.run_well();
+    rig.source_sql(
+        "ALTER TABLE t RENAME TO u, COMMENT 'new';
+         ALTER TABLE u REORGANIZE PARTITION a INTO (PARTITION a VALUES LESS THAN (3), PARTITION b VALUES LESS THAN (9))",
+    );
+    run_without_reading(&rig);
+
+    rig.source_sql("ALTER TABLE u DROP PARTITION a");
+    run_without_reading(&rig);
+    assert_eq!([select(&rig, "id", "u"), select(&rig, "id", "u_ms_dropped")], ["5", "1"]);
+}

@@ -1,5 +1,6 @@
 //! Shape settings that change between two runs.
 
+use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, report, rigs};
 use millstream_tests::server;
 
@@ -70,6 +71,7 @@ fn append_target_keeps_the_old_converted_column_and_reread_ask_is_respected() {
         let history = rig.history_of("t", &["b_until_1", "b"]);
         assert_eq!([&history[0], &history[2]], [&[Some("6162".to_owned()), None], &[None, Some("cd".to_owned())]]);
         rig.follow_advice("t");
+        rig.expect("accept log_val_aside.t", 0, "");
         verify(&rig);
         assert_eq!(rows(&rig, "t"), ["1|2024-01-01 00:00:00|ab", "2|NULL|cd"]);
     }
@@ -165,6 +167,25 @@ fn a_new_mask_rebuilds_and_a_removed_one_waits() {
         }
         rig.follow_advice("t");
         rig.ends_equal(&["t"]);
+    }
+}
+
+#[test]
+fn no_clear_text_can_be_recovered_after_a_new_mask() {
+    for profile in [Profile::V4_0, Profile::V2_1] {
+        let Some(server) = server::lease() else { return };
+        let options = SimOptions::profile(profile);
+        let Some(mut rig) = Rig::create_with(server, server::database(), PEOPLE, options) else { return };
+        rig.run_well();
+        shape(&mut rig, "columns.phone = \"mask(phone, 0, 1)\"");
+        rig.run();
+        rig.follow_advice("t");
+        assert_eq!(rows(&rig, "t"), ["1|10|******1", "2|20|******2", "3|30|******3"]);
+
+        for database in [&rig.up, &rig.log] {
+            let recovered = rig.sim().sql(&format!("RECOVER TABLE {database}.t AS earlier"));
+            assert_says(&recovered.unwrap_err(), &["Unknown table"]);
+        }
     }
 }
 

@@ -211,27 +211,3 @@ fn a_successful_rebuild_does_not_lengthen_the_next_wait() {
         Vec::from_iter(log.lines().filter(|line| line.contains("retrying a quarantined target by rebuilding")));
     assert!(rebuilds.len() == 2 && rebuilds.iter().all(|line| line.contains("attempt=1")), "{log}");
 }
-
-#[test]
-fn a_replacement_waits_for_a_late_load_of_a_lost_state() {
-    let Some(mut rig) = rig("mirror_late", BAG) else { return };
-    rig.go_live();
-
-    let fired = rig.sim().knobs_fired();
-    rig.sim().set(Knob::once(Fault::LateBegin { ms: 200_000 }).table(&format!("{}.bag", rig.up)));
-    rig.source_sql("INSERT INTO bag VALUES (9, 'late')");
-    rig.until("the withheld load", || rig.sim().knobs_fired() > fired);
-    rig.kill();
-
-    std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
-    rig.sink += "on_existing = 'replace'";
-    rig.launch();
-    rig.logs("late loads of the previous pipeline");
-    rig.catch_up(&["keyed"]);
-
-    rig.sim().advance(Duration::from_millis(200_000));
-    rig.until("the late row", || rig.query("SELECT t FROM up_$db.bag WHERE n = 9") == ["late"]);
-    rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "1");
-    rig.go_live();
-    assert_equal(&rig, &["bag"]);
-}

@@ -1,5 +1,5 @@
 //! The wire and binlog crates together, as an embedder uses them.
 
 pub(crate) mod follow;
-mod samples;
+pub(crate) mod samples;
 mod values;

@@ -3,10 +3,10 @@
 use millstream_tests::server::Flavor;
 
 /// A column type, and SQL expressions for its values.
-pub(super) type Sample = (String, Vec<String>);
+pub(crate) type Sample = (String, Vec<String>);
 
 /// The row from which the JSON values are computed.
-pub(super) const OPERANDS: &str = "CREATE TABLE operands (p DECIMAL(36,18), c DECIMAL(10,2), x DECIMAL(65,30), \
+pub(crate) const OPERANDS: &str = "CREATE TABLE operands (p DECIMAL(36,18), c DECIMAL(10,2), x DECIMAL(65,30), \
     w DECIMAL(65,0), b BIT(9), y YEAR, e ENUM('a'), f FLOAT, t TIMESTAMP(3) NULL, d DATE, v VARBINARY(9), l BLOB); \
     INSERT INTO operands VALUES (1.5, 7.25, -1e70, 1e70, 257, 2155, 'a', 0.1, '2038-01-19 03:14:07.999', 0, x'00ff', \
     REPEAT('x', 114))";
@@ -19,7 +19,7 @@ const JSON: &str = "p * p|p * p * p|(c / c) * (c / c)|x / 3|x * p|x / p / p|w / 
     _latin1 x'80'|JSON_OBJECT('', '🎈', REPEAT('k', 65535), -70000)|CAST(CONCAT(REPEAT('[', 98), REPEAT(']', 98)) AS JSON)";
 
 /// Without strict mode, the server clips a value that is too large to the limit of its column.
-pub(super) fn of(flavor: Flavor) -> Vec<Sample> {
+pub(crate) fn of(flavor: Flavor) -> Vec<Sample> {
     let mut all = Vec::new();
     let mut add = |types: &str, values: &str| {
         all.extend(types.split('|').map(|ty| (ty.to_owned(), values.split('|').map(String::from).collect())));

@@ -7,3 +7,4 @@ mod query;
 mod tls;
 mod tool;
 mod tool_filters;
+mod tool_script;

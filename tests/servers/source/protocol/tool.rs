@@ -6,21 +6,23 @@ mod handshake;
 #[path = "../../../../crates/wire/examples/tail.rs"]
 mod tail;
 
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpStream;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use millstream_tests::engine::{Home, Output};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server};
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(120);
+pub(super) const LIMIT: Duration = Duration::from_secs(120);
 
-fn home() -> Home {
+pub(super) fn home() -> Home {
     Home::new().unwrap().env("REPL", REPL_PASSWORD)
 }
 
 /// The URL as a user writes it: the password comes from the environment.
-fn url(server: &Server) -> String {
+pub(super) fn url(server: &Server) -> String {
     format!("mysql://repl:${{REPL}}@127.0.0.1:{}/", server.port())
 }
 
@@ -156,7 +158,7 @@ fn follow_prints_live_changes_and_exits_cleanly_on_interrupt() {
     );
     wait(&run, "\t~ number=4711 -> 4712\n");
     wait(&run, "\t+ password=");
-    assert!(run.stdout().contains("\tINSERT INTO users SET password = SHA2('***', 256)"), "{}", run.stdout());
+    assert!(run.stdout().contains("\tINSERT INTO users SET password = SHA2(?, ?)"), "{}", run.stdout());
     server.sql("SET GLOBAL binlog_row_metadata = FULL, GLOBAL init_connect = ''");
     assert!(!run.stdout().contains("HEARTBEAT"), "{}", run.stdout());
     run.signal("INT").unwrap();
@@ -275,4 +277,69 @@ async fn the_examples_of_the_wire_crate_run() {
     ended.await.unwrap();
     let text = String::from_utf8(out).unwrap();
     assert!(text.starts_with("from binlog.") && text.lines().last().unwrap().starts_with("type 30, "), "{text}");
+}
+
+#[test]
+fn a_cancelled_dump_is_continued_to_the_end() {
+    for flavor in [server::mysql(), Flavor::Mariadb1011] {
+        let Some(server) = server::lease_of(flavor) else { continue };
+        let db = server::database();
+        server.sql(&format!(
+            "CREATE DATABASE {db}; CREATE TABLE {db}.t (id INT PRIMARY KEY, v LONGTEXT);
+             CREATE USER {db} IDENTIFIED BY '{REPL_PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO {db}"
+        ));
+        let (file, position) = server.position();
+        let gtids =
+            server.value(if flavor.is_mariadb() { "SELECT @@gtid_binlog_pos" } else { "SELECT @@gtid_executed" });
+        let insert =
+            |id| format!("INSERT INTO {db}.t VALUES ({id}, REPEAT('x', 200000)), (-{id}, REPEAT('x', 200000));");
+        server.sql(&String::from_iter((1..=100).map(insert)));
+
+        let by_position = ["--from".to_owned(), format!("{file}:{position}")];
+        let by_gtid = ["--from-gtid".to_owned(), gtids.replace('\n', "")];
+        for (user, start) in [("repl", &by_position), (db, &by_position), ("repl", &by_gtid)] {
+            let mut tool = Command::new(millstream_tests::engine::binary())
+                .args(["binlog", &url(server).replace("//repl", &format!("//{user}")), "--type", "insert"])
+                .args(start)
+                .env("REPL", REPL_PASSWORD)
+                .stdout(Stdio::piped())
+                .spawn()
+                .unwrap();
+
+            // The tool cannot get far while its output is not read.
+            let mut lines = BufReader::new(tool.stdout.take().unwrap()).lines().map(Result::unwrap);
+            lines.next().unwrap();
+            let dumps = server.sql("SELECT id FROM information_schema.PROCESSLIST WHERE command LIKE 'Binlog Dump%'");
+            assert!(!dumps.is_empty());
+            dumps.iter().for_each(|dump| drop(server.try_sql(&format!("KILL QUERY {}", dump[0]))));
+
+            let ids =
+                lines.filter_map(|line| Some(line.strip_prefix("\t+ id=")?.split_once(',')?.0.parse::<i32>().unwrap()));
+            assert_eq!(
+                Vec::from_iter(ids),
+                Vec::from_iter((1..=100).flat_map(|id| [id, -id])),
+                "{flavor} {user} {start:?}"
+            );
+            assert!(tool.wait().unwrap().success());
+        }
+    }
+}
+
+#[test]
+fn annotations_have_no_literals_unless_asked_for() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let db = server::database();
+    server.sql(&format!("CREATE DATABASE {db}; CREATE TABLE {db}.users (id INT, hash CHAR(64))"));
+    let (file, position) = server.position();
+    server.sql(&format!("INSERT /* secret */ INTO {db}.users VALUES (1, SHA2('secret', 256))"));
+
+    let from = format!("{file}:{position}");
+    let shown = |more: &[&str]| {
+        home()
+            .finish(None, &[&["binlog", &url(server), "--from", &from], more].concat(), LIMIT)
+            .expect(0, &["SHA2("])
+            .stdout
+    };
+    assert!(!shown(&[]).contains("secret") && !shown(&["--format", "json"]).contains("secret"));
+    assert!(shown(&["--show-values"]).contains("SHA2('secret', 256)"));
 }

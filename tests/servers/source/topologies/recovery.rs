@@ -118,14 +118,10 @@ fn after_accepting_lost_transactions_each_table_is_complete_only_once_it_is_equa
         let saved = std::fs::read_to_string(rig.home.path().join("state/repairs.jsonl")).unwrap();
         assert!(saved.contains(r#""old":[{"id":"2","v":"2"}]"#), "{saved}");
 
-        // The history has the lost insert too.
-        rig.launch();
-        rig.catch_up(&["quiet"]);
-        let status =
-            rig.expect("status --exit-code", 0, "log_d.t (from d.t) is a history, and may differ after the accepted");
-        assert!(!status.contains("(from d.quiet)"), "{status}");
+        // The history has the lost insert too, and gets a delete for it.
+        rig.go_live();
+        assert_eq!(rig.history("t"), "r1 c2 d2");
 
-        rig.succeeds(&["accept", "log_d.t"]);
         replica.sql("CREATE TABLE d.later LIKE d.t");
         rig.catch_up(&[]);
         assert!(!rig.status_text().contains("accepted transactions"));

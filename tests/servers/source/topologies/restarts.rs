@@ -128,6 +128,7 @@ fn wait_does_not_pass_after_a_reset_during_a_pause() {
 
     stops_with(&rig.detach().finish(PATIENCE), 3, &["E0102", "millstream skip"]);
     rig.expect("skip", 0, "compared");
+    rig.expect("resume", 0, "at its next start");
     rig.launch();
     assert_compared(&rig, &server);
 }
@@ -160,7 +161,7 @@ fn a_skip_reads_only_the_tables_whose_schema_has_changed() {
         rig.until("the new column", || rig.columns("wider").contains('w') && rig.row_count("up_d", "wider") == 1);
         rig.until("the repair", || rig.upsert_differences(&server.endpoint(), "d", "t").is_empty());
         server.sql("UPDATE d.t SET v = 2 WHERE id = 4");
-        rig.until("the change", || rig.history("t").ends_with("r500 u2 u4"));
+        rig.until("the change", || rig.history("t").ends_with("r500 u2 d3 u4"));
         assert!(rig.status()["counters"]["snapshot_rows"].as_u64().unwrap() < 10, "{}", rig.status());
         rig.expect("skip", 2, "Stop it first");
     }
@@ -184,7 +185,7 @@ fn a_new_server_without_gtids_is_followed_from_a_given_position() {
     rig.expect(&format!("skip --to {file}:{offset}"), 0, "");
     rig.launch();
     assert_compared(&rig, &green);
-    assert_eq!(rig.history("t"), "r1 r2 c3");
+    assert_eq!(rig.history("t"), "r1 r2 c3 u1");
     assert_eq!(rig.query("SELECT id, v, w FROM up_e.t"), ["1 1 4"]);
 }
 

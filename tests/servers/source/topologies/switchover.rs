@@ -294,6 +294,35 @@ fn a_replica_is_left_only_if_its_primary_no_longer_gets_the_writes() {
 }
 
 #[test]
+fn a_replica_with_filters_or_an_unknown_delay_is_not_healthy_after_a_switchover() {
+    let Some((old, new, mut rig)) = pair(Flavor::Mariadb1011) else { return };
+    let Some(replica) = start(Flavor::Mariadb1011) else { return };
+    replica.sql("SET GLOBAL replicate_wild_ignore_table = 'other.%'");
+    follow(&replica, &old);
+    old.sql("CREATE DATABASE other; CREATE TABLE other.t (id INT); INSERT INTO d.t VALUES (2, 2)");
+    old.sql("INSERT INTO other.t VALUES (1)");
+    catch_up(&replica, &old);
+    replica.sql("SET GLOBAL read_only = ON; SET sql_log_bin = 0; GRANT SLAVE MONITOR ON *.* TO least");
+    rig.source_url = format!("mysql://least:pw@{},{},{}", address(&replica), address(&old), address(&new));
+    // The replica's binlog lacks the last transaction, which is no sign of a switchover.
+    rig.run_well();
+
+    switch_over(&old, &new);
+    new.sql("INSERT INTO d.t VALUES (3, 3)");
+    rig.expect("run --until current", 1, "the source has replication filters");
+
+    replica.sql("SET sql_log_bin = 0; REVOKE SLAVE MONITOR ON *.* FROM least");
+    rig.launch();
+    rig.until("the doubt", || rig.status_text().contains("To tell a delay from a switchover"));
+    assert_ne!(rig.status()["health"], "healthy");
+
+    replication(&replica, "STOP REPLICA");
+    follow(&replica, &new);
+    rig.until("the new row", || rig.row_count("up_d", "t") == 3);
+    assert_follows(&rig, &new);
+}
+
+#[test]
 fn check_says_of_each_host_whether_it_could_take_over() {
     for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql9]) {
         let Some((primary, replica, mut rig)) = pair(flavor) else { continue };
@@ -376,9 +405,9 @@ fn an_errant_write_raises_no_alarm_during_a_backup_and_is_repaired_after_a_switc
 
     switch_over(&first, &second);
     second.sql("INSERT INTO d.t VALUES (2, 2)");
-    rig.run_well();
+    assert_says(&rig.run_well().stderr, &["after an errant transaction of the new source host"]);
     assert_eq!(rig.query("SELECT id, v FROM up_d.t"), ["1 5", "2 2"]);
-    assert_says(&rig.status_text(), &["after an errant transaction of the new source host"]);
+    assert_eq!(rig.current_rows("t", &["id", "v"]), ["1 5", "2 2"]);
 }
 
 #[test(long)]

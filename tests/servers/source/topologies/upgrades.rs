@@ -69,6 +69,7 @@ fn generated_columns_that_mariadb_11_omits_are_read_by_key() {
     follow(&new, &old);
     let Some(mut rig) = Rig::simulated(&old, &["d.*"]) else { return };
     rig.source_url = url(&[&old, &new]);
+    rig.appends = false;
     rig.go_live();
 
     switch_over(&old, &new);
@@ -79,11 +80,39 @@ fn generated_columns_that_mariadb_11_omits_are_read_by_key() {
     rig.expect("wait --timeout 100s up_d.t", 0, "Complete");
     assert_eq!(rig.query("SELECT id, net, total, half FROM up_d.t"), ["1 11 22 5", "4 40 80 20", "5 50 100 25"]);
     assert_eq!(rig.status()["counters"]["snapshot_rows"], 3);
+}
 
-    // A history needs the values of each change, so only it stops.
-    let status = rig.expect("status", 0, "quarantined log_d.t (from d.t)");
-    assert_says(&status, &["does not write the generated column total"]);
-    assert_eq!(rig.history("t"), "r1 r2 r3");
+#[test]
+fn histories_and_mirrors_continue_without_the_generated_columns_that_mariadb_11_omits() {
+    let Some(old) = start(Flavor::Mariadb1011) else { return };
+    let Some(new) = start(Flavor::Mariadb118) else { return };
+    old.sql(
+        "CREATE DATABASE d; USE d; GRANT LOCK TABLES ON d.* TO repl;
+         CREATE TABLE t (id INT PRIMARY KEY, net INT, total INT AS (net * 2) STORED);
+         CREATE TABLE bag (net INT, total INT AS (net * 2) STORED);
+         INSERT INTO t (id, net) VALUES (1, 1), (2, 2); INSERT INTO bag (net) VALUES (1), (2), (3)",
+    );
+    follow(&new, &old);
+    catch_up(&new, &old);
+
+    let Some(mut rig) = Rig::simulated(&old, &["d.*"]) else { return };
+    rig.source_url = url(&[&old, &new]);
+    rig.go_live();
+    rig.expect("check", 0, "Its targets therefore lose them");
+
+    switch_over(&old, &new);
+    new.sql(
+        "USE d; DELETE FROM t WHERE id = 2; UPDATE t SET net = 7;
+         UPDATE bag SET net = 5 WHERE net = 1; DELETE FROM bag WHERE net = 2",
+    );
+    rig.catch_up(&[]);
+    assert_eq!(rig.query("SELECT * FROM up_d.t"), ["1 7"]);
+    assert_eq!(rig.query("SELECT net FROM up_d.bag"), ["3", "5"]);
+    assert_eq!(rig.query("SELECT _ms_op, net, total FROM log_d.t"), ["d 2 NULL", "r 1 2", "r 2 4", "u 7 NULL"]);
+    assert_eq!(rig.query("SELECT net FROM log_d.bag WHERE _ms_op = 'd'"), ["1", "2"]);
+    assert_eq!(rig.status()["counters"]["snapshot_rows"], 5);
+    assert_says(&rig.engine_log(), &["generated columns of d.t are not replicated"]);
+    rig.expect("verify", 0, "");
 }
 
 #[test]
@@ -104,6 +133,7 @@ fn targets_that_need_omitted_generated_columns_are_predicted_and_stop_alone() {
     rig.source_url = url(&[&old, &new]);
     rig.appends = false;
     rig.routes = "[[route]]\nmatch = 'd.t'\nto = 'log_d.t'\nmode = 'append'\n".to_owned();
+    rig.top = "[[table]]\nmatch = 'd.*'\ncolumns.total = 'total + 0'".to_owned();
     rig.go_live();
 
     let report = rig.expect("check", 0, &format!("after a failover to {}: d.t has generated columns", address(&new)));

@@ -110,7 +110,10 @@ pub(super) fn assert_continues(rig: &Rig) {
     );
     // The difference makes the run fail at its end.
     let report = rig.run().expect(1, &["rel.drifted"]).json();
-    assert_eq!(report["snapshot_rows"], BIG_ROWS - copied);
+    // The history of `yearly` still had the rows of the dropped partition, and is corrected.
+    let corrected = if rig.appends { rig.current_rows("yearly", &["id"]) } else { Vec::new() };
+    assert!(!rig.appends || corrected == ["11", "12"], "{corrected:?}");
+    assert_eq!(report["snapshot_rows"], BIG_ROWS - copied + corrected.len() as u64);
     assert!(pre_committed.is_subset(&labels(rig, TxnState::Visible)), "not all are committed: {pre_committed:?}");
     assert_eq!(labels(rig, TxnState::PreCommitted), BTreeSet::new());
 

@@ -93,6 +93,7 @@ async fn every_version_passes_with_the_documented_privileges() {
         // The simulator rejects column names with a dot, because there is no evidence of how Doris 3.1 handles them.
         (Profile::V3_1, &["types.dotted_name"]),
         (Profile::V4_0, &[]),
+        (Profile::V4_1, &[]),
         (Profile::Cloud, &["delivery.upsert", "atomic.transaction"]),
     ] {
         let mut cluster = Cluster::new(profile);

@@ -12,6 +12,8 @@ pub(crate) struct Described {
     pub(crate) has_names: bool,
     /// For each column, the fact that some of its values need.
     pub(crate) missing: Vec<Option<Missing>>,
+    /// For each column, whether it is generated, if that is known.
+    pub(crate) generated: Vec<Option<bool>>,
     /// The number of columns before MariaDB's hidden hash columns.
     pub(crate) visible: usize,
 }
@@ -35,7 +37,13 @@ impl Definition<'_> {
         let missing = schema.columns.iter().map(|column| self.missing(column, listed(&column.name))).collect();
         let hash_count = schema.columns.iter().rev().take_while(|column| self.is_hash(&column.name)).count();
         let visible = schema.columns.len().saturating_sub(hash_count);
-        Ok(Ok(Described { schema, has_names: self.names.is_some() || catalog.is_some(), missing, visible }))
+        Ok(Ok(Described {
+            schema,
+            has_names: self.names.is_some() || catalog.is_some(),
+            missing,
+            generated: Vec::new(),
+            visible,
+        }))
     }
 
     fn missing(&self, column: &Column, listed: Option<&Column>) -> Option<Missing> {

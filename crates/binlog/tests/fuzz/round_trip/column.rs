@@ -46,6 +46,19 @@ const OTHERS: [Charset; 10] = [
     },
 ];
 
+/// EXTRA as MySQL 5.7 to 9 and MariaDB show it.
+const EXTRAS: [(&str, bool); 9] = [
+    ("", false),
+    ("auto_increment", false),
+    ("DEFAULT_GENERATED", false),
+    ("DEFAULT_GENERATED on update CURRENT_TIMESTAMP(3)", false),
+    ("on update current_timestamp(), INVISIBLE", false),
+    ("VIRTUAL GENERATED", true),
+    ("STORED GENERATED INVISIBLE", true),
+    ("STORED GENERATED, INVISIBLE", true),
+    ("PERSISTENT", true),
+];
+
 type Generator = Box<dyn Fn(&mut Choices<'_>) -> Sample>;
 
 pub(super) struct Column {
@@ -58,6 +71,10 @@ pub(super) struct Column {
     pub(super) charset: Option<Charset>,
     pub(super) labels: Vec<String>,
     pub(super) is_nullable: bool,
+    /// EXTRA in the catalog, and whether it means that the column is generated.
+    pub(super) extra: (&'static str, bool),
+    /// Which of the servers' spellings the catalog has.
+    spelling: usize,
     /// The length in bytes, or the precision.
     size: usize,
     scale: usize,
@@ -74,6 +91,8 @@ fn column(ty: &str, code: u8, metadata: &[usize], value: impl Fn(&mut Choices<'_
         charset: None,
         labels: Vec::new(),
         is_nullable: true,
+        extra: ("", false),
+        spelling: 0,
         size: 0,
         scale: 0,
         value,
@@ -112,7 +131,8 @@ impl Column {
             _ if is_mariadb => Self { charset: Some(BINARY), ..address(c) },
             _ => Self::json(),
         };
-        Self { is_nullable: !c.once_in(4), ..column }
+        let choice = c.below(216);
+        Self { is_nullable: choice % 4 != 3, extra: EXTRAS[choice / 4 % 9], spelling: choice / 36, ..column }
     }
 
     pub(super) fn json() -> Self {
@@ -124,7 +144,7 @@ impl Column {
 
     /// The hidden column of one of MariaDB's long unique keys.
     pub(super) fn hash() -> Self {
-        Self { unsigned: Some(true), ..column("bigint", 8, &[], |c| encode::integer(c, 8, true)) }
+        Self { unsigned: Some(true), extra: ("", true), ..column("bigint", 8, &[], |c| encode::integer(c, 8, true)) }
     }
 
     /// The labels in the column's character set, which is latin1 or UTF-8.
@@ -137,7 +157,14 @@ impl Column {
     /// A row of the result of the catalog query.
     pub(super) fn catalog_row(&self, name: &str, key_part: Option<usize>, hashes: usize) -> Vec<Option<String>> {
         let details = match self.unsigned {
-            Some(true) => " unsigned".into(),
+            Some(true) => [" unsigned", "(10) unsigned", "(4,2) unsigned zerofill"][self.spelling % 3].into(),
+            Some(false) => ["", "(11)", "(4,2)"][self.spelling % 3].into(),
+            _ if matches!(self.code, 140 | 141) => {
+                [" /*!100301 COMPRESSED*/", " /*M!100301 COMPRESSED*/"][self.spelling % 2].into()
+            }
+            _ if matches!(self.code, 7 | 11 | 12) => {
+                ["", " /* mariadb-5.3 */", " /* 5.5 binary format */"][self.spelling % 3].into()
+            }
             _ if self.labels.is_empty() => String::new(),
             _ => {
                 format!("('{}')", self.labels.join("\0").replace('\\', "\\\\").replace('\'', "''").replace('\0', "','"))
@@ -148,7 +175,12 @@ impl Column {
         let key_part = key_part.map(|part| (part + 1).to_string());
         let hashes = hashes.to_string();
         let described = [name, nullable, &self.ty, &full, &size, &size, &scale, &scale].map(Some);
-        let rest = [self.charset.map(|charset| charset.name), key_part.as_deref(), Some("0"), Some(&hashes)];
+        let charset = match self.charset.map(|charset| charset.name) {
+            Some("utf8mb3") if self.spelling % 2 == 1 => Some("utf8"),
+            Some("binary") => None,
+            name => name,
+        };
+        let rest = [charset, key_part.as_deref(), Some("0"), Some(&hashes), Some(self.extra.0)];
         described.into_iter().chain(rest).map(|text| text.map(String::from)).collect()
     }
 }
@@ -271,7 +303,7 @@ fn vector(c: &mut Choices<'_>, is_mariadb: bool) -> Column {
 }
 
 fn labeled(c: &mut Choices<'_>) -> Column {
-    let first = c.pick(&["ë", "it's\\"]).repeat(c.pick(&[1, 1, 1, 50, 125]));
+    let first = c.pick(&["ë", "it's\\", "a)", " unsigned"]).repeat(c.pick(&[1, 1, 1, 50, 125]));
     let label = move |n: u64| if n == 0 { first.clone() } else { format!("ë{n}") };
     let is_enum = c.flag();
     let sizes = if is_enum {

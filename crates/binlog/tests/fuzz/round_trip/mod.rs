@@ -145,7 +145,9 @@ fn check_image(log: &Binlog, image: Image<'_>, expected: &rows::Image) {
         let name = log.has_names().then(|| log.table.column_name(*at));
         assert_eq!((field.ordinal(), field.name()), (*at, name.as_deref()));
 
-        let ty = &log.table.columns[*at].ty;
+        let column::Column { ty, extra: (_, is_generated), .. } = &log.table.columns[*at];
+        assert!(field.is_generated().is_none_or(|told| told == *is_generated));
+        assert!(field.is_generated().is_some() || !log.has_catalog || log.server.metadata == Metadata::Full);
         match (expected, field.text().err().and_then(|error| error.missing())) {
             (Expected::Diffs(diffs), missing) => {
                 assert_eq!(missing, Some(Missing::Document));
@@ -175,6 +177,8 @@ fn check_value(ty: &str, field: Field<'_>, expected: Option<&str>) {
         "double" => assert_eq!(format!("{:e}", text.parse::<f64>().unwrap()), expected),
         _ => assert_eq!(text, expected, "{ty}"),
     }
+    crate::fuzz::literal::check(field, text);
+
     // `Display` knows no labels, and pads differently.
     match ty {
         "enum" | "set" => {}

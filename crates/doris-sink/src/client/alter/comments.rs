@@ -1,7 +1,8 @@
 //! Changes the comments of tables and columns.
 //!
 //! Doris reads the string of a comment differently in each statement. A column definition drops all backslashes.
-//! `MODIFY COMMENT` resolves escapes up to 3.1, and from 4.0 on takes the text between the quotes as it is.
+//! `MODIFY COMMENT` resolves escapes up to 3.1, and from 4.0 on takes the text between the quotes as it is. For a
+//! column, it resolves them again from 4.1.4 on, so such a comment is read back.
 
 use super::Alter;
 use crate::client::catalog::name;
@@ -29,6 +30,12 @@ impl Cluster {
     }
 }
 
+fn column_clauses(comments: &[(&String, String)], literal: impl Fn(&str) -> String) -> String {
+    let clause =
+        |(column, text): &(&String, String)| format!("MODIFY COLUMN {} COMMENT {}", quote_name(column), literal(text));
+    Vec::from_iter(comments.iter().map(clause)).join(", ")
+}
+
 impl Alter<'_> {
     /// Changes the comment of a table if `of_table` is given, and those of the listed columns. Loads are not affected.
     ///
@@ -40,19 +47,36 @@ impl Alter<'_> {
         of_table: Option<&str>,
         of_columns: &[(String, String)],
     ) -> Result<(), SinkError> {
-        let what = format!("changing the comments of {database}.{table}");
         let cluster = self.client.catalog().cluster().await?;
-        let column = |(column, text): &(String, String)| {
-            format!("MODIFY COLUMN {} COMMENT {}", quote_name(column), cluster.comment_literal(text))
-        };
-        let columns = of_columns.iter().map(column).reduce(|all, clause| format!("{all}, {clause}"));
-        for clauses in
-            of_table.map(|text| format!("MODIFY COMMENT {}", cluster.comment_literal(text))).into_iter().chain(columns)
+        if let Some(text) = of_table {
+            self.modify_comments((database, table), &format!("MODIFY COMMENT {}", cluster.comment_literal(text)))
+                .await?;
+        }
+
+        let mut wanted =
+            Vec::from_iter(of_columns.iter().map(|(column, text)| (column, cluster.storable_comment(text))));
+        self.modify_comments((database, table), &column_clauses(&wanted, |text| cluster.comment_literal(text))).await?;
+
+        wanted.retain(|(_, text)| text.contains('\\'));
+        if !wanted.is_empty()
+            && let Some(stored) = self.client.catalog().comments(database, table).await?
         {
-            self.client.fence_holds().await?;
-            self.client.port.query(&what, &format!("ALTER TABLE {} {clauses}", name(database, table))).await?;
+            wanted.retain(|(column, text)| {
+                stored.columns.iter().any(|(name, found)| name.eq_ignore_ascii_case(column) && found != text)
+            });
+            self.modify_comments((database, table), &column_clauses(&wanted, escaped)).await?;
         }
         Ok(())
+    }
+
+    async fn modify_comments(self, (database, table): (&str, &str), clauses: &str) -> Result<(), SinkError> {
+        if clauses.is_empty() {
+            return Ok(());
+        }
+
+        let what = format!("changing the comments of {database}.{table}");
+        self.client.fence_holds().await?;
+        self.client.port.query(&what, &format!("ALTER TABLE {} {clauses}", name(database, table))).await.map(drop)
     }
 
     /// Restores the backslashes that CREATE TABLE has dropped from column comments. A failure is only logged.

@@ -113,6 +113,7 @@ impl Alter<'_> {
         };
         let adapt = |caution| {
             let (mut table, lost) = old.adapted(rebuilt, caution);
+            table.omit_formats();
             partition.into_iter().for_each(|partition| table.partition_by(partition, cluster));
             if let Some((target, layout)) = layout {
                 table.apply(layout, buckets, cluster);
@@ -128,6 +129,7 @@ impl Alter<'_> {
             (table, lost)
         };
         let mut adapted = adapt(Caution::Usual);
+        let mut cautious = Some(adapt(Caution::High)).filter(|cautious| *cautious != adapted);
         loop {
             let unicode = adapted.0.has_unicode_names() || !made.is_ascii();
             let Err(error) =
@@ -139,11 +141,15 @@ impl Alter<'_> {
             if self.client.catalog().describe_table(database, made).await?.is_some() {
                 break;
             }
-            let cautious = adapt(Caution::High);
-            if error.is_retryable() || error.is_auth() || cautious == adapted {
+            if error.is_retryable() || error.is_auth() {
                 return Err(error);
             }
-            adapted = cautious;
+
+            if let Some(key) = adapted.0.omit_rejected_property(&error.server_text()) {
+                adapted.1.push(format!("the property {key}, which Doris rejects"));
+            } else {
+                adapted = cautious.take().ok_or(error)?;
+            }
         }
         self.restore_backslashes((database, made), &adapted.0.comments()).await;
         if rebuilt.is_some() {

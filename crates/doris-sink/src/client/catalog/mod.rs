@@ -8,7 +8,7 @@ pub(crate) mod stored_names;
 use millstream_wire::ResultSet;
 
 use super::DorisClient;
-use super::sql::{described, literal, read_create_table};
+use super::sql::{described, literal};
 use crate::buckets::PartitionSize;
 use crate::cluster::Cluster;
 use crate::definition::{Definition, Described};
@@ -47,6 +47,7 @@ impl Catalog<'_> {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn cluster(self) -> Result<Cluster, SinkError> {
+        self.client.port.begin();
         if let Some(known) = self.client.port.cluster.lock().ok().and_then(|known| *known) {
             return Ok(known);
         }
@@ -126,10 +127,10 @@ impl Catalog<'_> {
         let create = self.client.port.query_if_exists(what, &format!("SHOW CREATE TABLE {name}")).await?;
         let Some(create) = create else { return Ok(None) };
         self.client.stored_names.note(database, table, create.text(0, "Table").unwrap_or(table));
-        let outline = definition(&columns, &create).map(Definition::outline);
-        let statement = outline.as_deref().or_else(|| create.text(0, "Create Table")).unwrap_or_default();
-        let found = read_create_table(statement, described(&columns));
-        self.client.flexible.note((database, table), outline.as_deref().unwrap_or_default(), &found.table);
+        let known_clauses = || Definition::parse_known_clauses(create.text(0, "Create Table").unwrap_or_default());
+        let definition = definition(&columns, &create).unwrap_or_else(known_clauses);
+        let found = definition.found(described(&columns));
+        self.client.flexible.note((database, table), &definition, &found.table);
         Ok(Some(found))
     }
 
@@ -196,18 +197,30 @@ impl Catalog<'_> {
     pub async fn frontend_config(self, names: &[&str]) -> Result<Vec<(String, String)>, SinkError> {
         let mut out = Vec::new();
         for name in names {
-            let sql = format!("ADMIN SHOW FRONTEND CONFIG LIKE {}", literal(name));
-            match self.client.port.query("reading the FE's settings", &sql).await {
-                Ok(result) => out.extend((0..result.len()).filter_map(|row| {
-                    let pair = (result.text(row, "Key")?.to_owned(), result.text(row, "Value")?.to_owned());
-                    (pair.0 == *name).then_some(pair)
-                })),
-                // Needs the ADMIN privilege, which a replication account mostly lacks.
-                Err(error) if !error.is_outage() => {}
-                Err(error) => return Err(error),
-            }
+            out.extend(self.frontend_config_like(name, &[name]).await?);
         }
         Ok(out)
+    }
+
+    /// Like [`Self::frontend_config`], with one statement for `names` that all match a pattern.
+    pub(crate) async fn frontend_config_like(
+        self,
+        pattern: &str,
+        names: &[&str],
+    ) -> Result<Vec<(String, String)>, SinkError> {
+        let sql = format!("ADMIN SHOW FRONTEND CONFIG LIKE {}", literal(pattern));
+        let found = match self.client.port.query("reading the FE's settings", &sql).await {
+            Ok(found) => found,
+            // Needs the ADMIN privilege, which a replication account mostly lacks.
+            Err(error) if !error.is_outage() => return Ok(Vec::new()),
+            Err(error) => return Err(error),
+        };
+
+        let setting = |row| {
+            let name = found.text(row, "Key").filter(|name| names.contains(name))?;
+            Some((name.to_owned(), found.text(row, "Value")?.to_owned()))
+        };
+        Ok((0..found.len()).filter_map(setting).collect())
     }
 
     /// Runs `SYNC`, so that a non-master FE catches up with the master. Otherwise it could return stale table metadata.

@@ -24,13 +24,19 @@ impl Catalog<'_> {
         if let Some(configured) = &self.client.replication {
             return Ok(configured.clone());
         }
-        match self.shown_replication(&format!("DATABASE {}", quote_name(database)), "Create Database").await {
+
+        let object = format!("DATABASE {}", quote_name(database));
+        let (shown, backends) = tokio::join!(
+            Box::pin(self.shown_replication(&object, "Create Database")),
+            Box::pin(self.registered_backends())
+        );
+        match shown {
             Ok(Some(inherited)) => return Ok(inherited),
             Err(error) if error.is_retryable() => return Err(error),
             // If the account cannot see the database, CREATE TABLE reports that later.
             _ => {}
         }
-        let hosts: BTreeSet<String> = self.registered_backends().await?.into_iter().map(|be| be.host).collect();
+        let hosts: BTreeSet<String> = backends?.into_iter().map(|be| be.host).collect();
         if hosts.is_empty() {
             let what = "choosing the number of replicas".to_owned();
             let text = "the FE lists no BE".to_owned();

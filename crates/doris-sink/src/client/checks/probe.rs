@@ -141,7 +141,34 @@ impl<'c> Checks<'c> {
     pub async fn probe(self, database: Option<&str>, known: &mut KnownPath) -> Result<Probe, SinkError> {
         let database = database.unwrap_or(PROBE);
         let mut warnings = Vec::new();
-        let (frontend, mut listed) = self.probe_frontends(&mut warnings).await?;
+        let (frontend, listed) = self.probe_frontends(&mut warnings).await?;
+
+        // A fault of the BEs is reported first, and without waiting for the SQL port.
+        let backends = Box::pin(self.probe_backends(frontend, listed, database, known, &mut warnings));
+        let (listed, sql) = tokio::try_join!(backends, async { Ok(Box::pin(self.probe_sql()).await) })?;
+        let (version, kept) = sql?;
+
+        for (name, value) in kept {
+            let least = if name == "label_num_threshold" { 2000 } else { 3600 };
+            if value.parse::<i64>().is_ok_and(|value| (0..least).contains(&value)) {
+                warnings.push(format!(
+                    "the FE setting {name} is only {value}, so Doris forgets finished loads quickly. After a \
+                     restart, millstream may have to query the tables to find out which loads were committed"
+                ));
+            }
+        }
+        Ok(Probe { backends: listed, version, warnings })
+    }
+
+    /// Checks the path of loads, and returns the BEs. A suspended compute group is resumed.
+    async fn probe_backends(
+        self,
+        frontend: &Endpoint,
+        mut listed: Vec<Backend>,
+        database: &str,
+        known: &mut KnownPath,
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<Backend>, SinkError> {
         let mut loads = Box::pin(self.check_path(frontend, listed.len(), database, known)).await;
         let refusal = loads.as_ref().err().filter(|error| error.is_retryable()).map(SinkError::server_text);
         if (listed.is_empty() || refusal.is_some())
@@ -163,20 +190,17 @@ impl<'c> Checks<'c> {
         warnings.extend(loads?);
         warnings.extend(self.plain_backend());
         warnings.extend(self.unlisted_backend(&listed));
-        let version = diagnose::with_diagnosis(self.client.catalog().version(), self.diagnose_sql()).await?;
+        Ok(listed)
+    }
+
+    /// The FE's version, and its settings that limit how long labels are kept.
+    async fn probe_sql(self) -> Result<(Option<String>, Vec<(String, String)>), SinkError> {
+        let catalog = self.client.catalog();
+        let version = diagnose::with_diagnosis(catalog.version(), self.diagnose_sql()).await?;
         self.reject_mysql(version.as_deref()).await?;
-        let kept =
-            self.client.catalog().frontend_config(&["label_num_threshold", "streaming_label_keep_max_second"]).await?;
-        for (name, value) in kept {
-            let least = if name == "label_num_threshold" { 2000 } else { 3600 };
-            if value.parse::<i64>().is_ok_and(|value| (0..least).contains(&value)) {
-                warnings.push(format!(
-                    "the FE setting {name} is only {value}, so Doris forgets finished loads quickly. After a \
-                     restart, millstream may have to query the tables to find out which loads were committed"
-                ));
-            }
-        }
-        Ok(Probe { backends: listed, version, warnings })
+
+        let names = ["label_num_threshold", "streaming_label_keep_max_second"];
+        Ok((version, catalog.frontend_config_like("%label%", &names).await?))
     }
 
     /// The first FE that responds, and the BEs that it lists.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::client::DorisClient;
 use crate::cluster::Cluster;
+use crate::definition::Definition;
 use crate::flexible::{PROPERTY, is_supported};
 use crate::mutex::lock;
 use crate::table::{ExistingTable, TargetTable};
@@ -29,9 +30,9 @@ impl FlexibleTables {
     }
 
     /// Records whether a table accepts flexible updates. `outline` is its CREATE TABLE statement without comments.
-    pub(crate) fn note(&self, (database, table): (&str, &str), outline: &str, found: &ExistingTable) {
+    pub(crate) fn note(&self, (database, table): (&str, &str), definition: &Definition, found: &ExistingTable) {
         let has_variant = found.columns.iter().any(|column| column.type_text.to_lowercase().starts_with("variant"));
-        self.set(database, table, !has_variant && outline.contains(&format!("\"{PROPERTY}\" = \"true\"")));
+        self.set(database, table, !has_variant && definition.is_enabled(PROPERTY));
     }
 
     /// The property to add to a new table that has these `properties`, if any.

@@ -207,6 +207,7 @@ impl DorisClient {
             running_wait: self.options.running_wait,
         };
         let mut machine = LoadMachine::new(load.two_phase, limits, self.rng());
+        machine.is_checkpointed = self.unanswered.is_tracked(load.label);
         let mut started = Instant::now();
         let mut replies = Replies::default();
         let mut wait = Duration::ZERO;
@@ -255,7 +256,8 @@ impl DorisClient {
                 }
                 Step::Done { txn_id } => {
                     // With group commit, Doris ignores the label, so an unanswered request can still add its rows.
-                    if style.group_commit == GroupCommit::Off {
+                    let is_committed = load.two_phase == TwoPhase::No || txn_id.is_none();
+                    if is_committed && style.group_commit == GroupCommit::Off {
                         self.unanswered.committed(load.label);
                     }
                     if let Some(txn_id) = txn_id {

@@ -10,6 +10,7 @@ use super::{Load, LoadStyle, Loaded};
 use crate::classify::{CommitOutcome, classify_commit};
 use crate::client::DorisClient;
 use crate::error::{Kind, SinkError};
+use crate::label::Label;
 use crate::request::{GroupCommit, TxnOperation, TxnRef};
 use crate::response::parse_txn;
 use crate::retry::Backoff;
@@ -81,6 +82,21 @@ impl<'c> Sender<'c> {
             problem.iter().for_each(|problem| self.pacing.refused(problem));
             sleep(backoff.next(&mut rng)).await;
         }
+    }
+
+    /// Like [`Self::commit`], for a [tracked](DorisClient::track_load) load.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn commit_tracked(self, database: &str, label: Label, txn_id: u64) -> Result<CommitOutcome, SinkError> {
+        let request = self.client.unanswered.commit_request(label);
+        let outcome = self.commit(database, txn_id).await?;
+        request.answered();
+
+        if matches!(outcome, CommitOutcome::Done | CommitOutcome::AlreadyDone) {
+            self.client.unanswered.committed(label);
+        }
+        Ok(outcome)
     }
 
     /// Commits a PRECOMMITTED transaction, with retries.

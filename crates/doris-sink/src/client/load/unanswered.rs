@@ -1,8 +1,10 @@
-//! Remembers the one-phase loads that were sent completely and never answered.
+//! Remembers the loads that may commit although nobody waits for them any more.
 //!
-//! Such a request may wait in a proxy or a BE, and commit whenever it arrives. Closing its connection does not stop it,
-//! an abort only frees its label, and Doris does not know the label before the request has arrived. The load is
-//! *settled* once its label has committed, or once the request is too old to arrive.
+//! A complete one-phase request may wait in a proxy or a BE, and commit whenever it arrives. Closing its connection does
+//! not stop it, an abort only frees its label, and Doris does not know the label before the request has arrived. The load
+//! is *settled* once its label has committed, or once the request is too old to arrive.
+//!
+//! A two-phase load commits only by a request that names its transaction, so an abort settles it at once.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -13,12 +15,17 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 
 use crate::Mode;
+use crate::classify::AbortOutcome;
 use crate::client::http::meter::Meter;
 use crate::client::{DorisClient, RowSet};
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
 use crate::mutex::lock;
+use crate::request::TwoPhase;
 use crate::txn::TxnStatus;
+
+/// Much longer than Doris keeps a pre-committed transaction.
+const PRECOMMIT_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// A load that may still commit, in a form that can be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,13 +39,15 @@ pub struct UnansweredLoad {
     pub label: Label,
     /// When its last request ended, in Unix seconds. `None` if one may still be open.
     pub since: Option<u64>,
+    /// Whether all its requests have asked for two-phase commit.
+    pub two_phase: TwoPhase,
 }
 
 impl UnansweredLoad {
     /// The load with this label into a table.
     #[must_use]
-    pub const fn new(database: String, table: String, label: Label, since: Option<u64>) -> Self {
-        Self { database, table, label, since }
+    pub const fn new(database: String, table: String, label: Label, since: Option<u64>, two_phase: TwoPhase) -> Self {
+        Self { database, table, label, since, two_phase }
     }
 }
 
@@ -88,6 +97,7 @@ impl Lost {
 struct Entry {
     database: String,
     table: String,
+    two_phase: TwoPhase,
     rows: Option<LoadedRows>,
     /// Has one more reference for each [`TrackedLoad`].
     senders: Arc<()>,
@@ -97,10 +107,11 @@ struct Entry {
 }
 
 impl Entry {
-    fn new(database: &str, table: &str) -> Self {
+    fn new(database: &str, table: &str, two_phase: TwoPhase) -> Self {
         Self {
             database: database.to_owned(),
             table: table.to_owned(),
+            two_phase,
             rows: None,
             senders: Arc::default(),
             is_abandoned: false,
@@ -118,7 +129,8 @@ impl Entry {
 
     /// A request can arrive for `lifetime`, and its transaction can run as long.
     fn is_expired(&self, lifetime: Duration) -> bool {
-        !self.has_senders() && self.lost.is_none_or(|lost| lost.age() >= lifetime.saturating_mul(2))
+        let longest = if self.two_phase == TwoPhase::Yes { PRECOMMIT_LIFETIME } else { lifetime.saturating_mul(2) };
+        !self.has_senders() && self.lost.is_none_or(|lost| lost.age() >= longest)
     }
 }
 
@@ -133,7 +145,16 @@ impl Unanswered {
 
     /// Follows one request of a load. It counts as unanswered if it ends complete and without [`Request::answered`].
     pub(crate) fn request(&self, label: Label, meter: Meter) -> Request<'_> {
-        Request { all: self, label, meter: Some(meter) }
+        Request { all: self, label, meter: Some(meter), is_answered: false }
+    }
+
+    /// Like [`Self::request`], for the commit of a pre-committed load.
+    pub(crate) const fn commit_request(&self, label: Label) -> Request<'_> {
+        Request { all: self, label, meter: None, is_answered: false }
+    }
+
+    pub(crate) fn is_tracked(&self, label: Label) -> bool {
+        self.lock().contains_key(&label)
     }
 
     /// Records that the load has committed under its label, so that Doris rejects its other requests.
@@ -150,18 +171,21 @@ impl Unanswered {
 pub(crate) struct Request<'u> {
     all: &'u Unanswered,
     label: Label,
+    /// `None` for a request without a body.
     meter: Option<Meter>,
+    is_answered: bool,
 }
 
 impl Request<'_> {
     pub(crate) fn answered(mut self) {
-        self.meter = None;
+        self.is_answered = true;
     }
 }
 
 impl Drop for Request<'_> {
     fn drop(&mut self) {
-        if self.meter.as_ref().is_some_and(Meter::is_complete)
+        if !self.is_answered
+            && self.meter.as_ref().is_none_or(Meter::is_complete)
             && let Some(entry) = self.all.lock().get_mut(&self.label)
         {
             entry.lost = Some(Lost::since(None));
@@ -202,14 +226,21 @@ impl Drop for TrackedLoad {
 
 #[doc(hidden)]
 impl DorisClient {
-    /// Call this before a one-phase load is sent, and keep the result until the call that sends it has ended.
+    /// Call this before a load is sent that may commit at once, and keep the result until the calls that send and commit
+    /// it have ended. A committed label then counts as success, also with two-phase commit.
     ///
     /// With `rows`, the load is sent again after a missing answer only if the table lacks them. Doris may have
     /// forgotten the label by then.
     #[must_use]
-    pub fn track_load(&self, database: &str, table: &str, label: Label, rows: Option<LoadedRows>) -> TrackedLoad {
+    pub fn track_load(
+        &self,
+        (database, table): (&str, &str),
+        label: Label,
+        two_phase: TwoPhase,
+        rows: Option<LoadedRows>,
+    ) -> TrackedLoad {
         let mut entries = self.unanswered.lock();
-        let entry = entries.entry(label).or_insert_with(|| Entry::new(database, table));
+        let entry = entries.entry(label).or_insert_with(|| Entry::new(database, table, two_phase));
         entry.rows = rows;
         TrackedLoad {
             all: self.unanswered.clone(),
@@ -230,7 +261,8 @@ impl DorisClient {
     pub fn add_unanswered(&self, load: &UnansweredLoad) {
         let lost = Lost::since(load.since);
         let mut entries = self.unanswered.lock();
-        let entry = entries.entry(load.label).or_insert_with(|| Entry::new(&load.database, &load.table));
+        let entry =
+            entries.entry(load.label).or_insert_with(|| Entry::new(&load.database, &load.table, load.two_phase));
         if entry.lost.is_none_or(|known| known.since < lost.since) {
             entry.lost = Some(lost);
         }
@@ -250,7 +282,13 @@ impl DorisClient {
         let mut loads = Vec::new();
         for (label, entry) in entries.iter().filter(|(_, entry)| entry.may_commit()) {
             let since = entry.lost.filter(|_| !entry.is_abandoned).map(|lost| lost.since);
-            loads.push(UnansweredLoad::new(entry.database.clone(), entry.table.clone(), *label, since));
+            loads.push(UnansweredLoad::new(
+                entry.database.clone(),
+                entry.table.clone(),
+                *label,
+                since,
+                entry.two_phase,
+            ));
         }
         loads
     }
@@ -277,9 +315,10 @@ impl DorisClient {
     /// The same.
     pub async fn settle_load(&self, database: &str, label: Label, lifetime: Duration) -> Result<(), SinkError> {
         // Take the age first: a request may arrive between the lookup and the end of its lifetime.
-        let age = match self.unanswered.lock().get(&label) {
-            Some(Entry { is_abandoned: true, .. }) => Duration::ZERO,
-            Some(Entry { lost: Some(lost), .. }) => lost.age(),
+        let (may_arrive, two_phase) = match self.unanswered.lock().get(&label) {
+            Some(Entry { is_abandoned: true, two_phase, .. }) => (true, *two_phase),
+            Some(Entry { lost: Some(_), two_phase: TwoPhase::Yes, .. }) => (false, TwoPhase::Yes),
+            Some(Entry { lost: Some(lost), .. }) => (lost.age() < lifetime, TwoPhase::No),
             _ => return Ok(()),
         };
 
@@ -288,10 +327,10 @@ impl DorisClient {
         let is_settled = match status {
             TxnStatus::Visible => true,
             TxnStatus::Committed => false,
-            _ if age < lifetime => false,
+            _ if may_arrive => false,
             TxnStatus::Prepare | TxnStatus::PreCommitted => {
-                self.abort_label(database, label).await?;
-                false
+                let outcome = self.abort_label(database, label).await?;
+                two_phase == TwoPhase::Yes && matches!(outcome, AbortOutcome::Done)
             }
             TxnStatus::Aborted | TxnStatus::Unknown => true,
         };
@@ -320,7 +359,8 @@ impl DorisClient {
     }
 
     fn deadline(&self, label: Label, lifetime: Duration) -> Option<Timestamp> {
-        let lost = self.unanswered.lock().get(&label).filter(|entry| !entry.is_abandoned)?.lost?;
+        let waits = |entry: &&Entry| !entry.is_abandoned && entry.two_phase == TwoPhase::No;
+        let lost = self.unanswered.lock().get(&label).filter(waits)?.lost?;
         Timestamp::from_second(lost.since.saturating_add(lifetime.as_secs()).try_into().ok()?).ok()
     }
 

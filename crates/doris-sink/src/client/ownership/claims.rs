@@ -22,7 +22,7 @@ const ROWS_AT_ONCE: usize = 1000;
 /// The maximum number of targets to list in a query's filter. For more targets, all claims are read.
 const NAMED_TARGETS: usize = 200;
 
-/// The timeout for one statement.
+/// How long written claims may take to become visible.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const COLUMNS: &str =
@@ -114,7 +114,7 @@ impl Claim {
     }
 }
 
-/// The claims of one database. Each call has its own session, so that a slow one delays no load.
+/// The claims of one database. They do not use the main session, so that a slow call delays no load.
 #[derive(Clone, Copy, Debug)]
 pub struct ClaimTable<'a> {
     client: &'a DorisClient,
@@ -218,7 +218,7 @@ impl<'a> ClaimTable<'a> {
     async fn insert(self, columns: &str, claims: &[Claim], more_values: &str) -> Result<(), SinkError> {
         let what = format!("writing {}.{}", self.database, self.table);
         let table = name(self.database, self.table);
-        let mut session = self.client.port.session(&what, TIMEOUT).await?;
+        let mut session = self.client.port.spare_session(&what).await?;
         // Set these explicitly, because their global values may have been changed.
         let settings =
             "SET enable_insert_strict = true, enable_unique_key_partial_update = false, group_commit = 'off_mode'";
@@ -230,7 +230,7 @@ impl<'a> ClaimTable<'a> {
             let write = Write { what: &what, database: self.database, sql: &sql, affects, wait: Some(TIMEOUT) };
             self.client.sql().write_rows(&mut session, write).await?;
         }
-        session.close().await;
+        self.client.port.keep_spare(session);
         Ok(())
     }
 }

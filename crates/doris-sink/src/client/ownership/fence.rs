@@ -5,7 +5,7 @@ use core::pin::Pin;
 use super::Ownership;
 use crate::classify::says;
 use crate::client::DorisClient;
-use crate::client::sql::{UNICODE_NAMES, database_of};
+use crate::client::sql::{UNICODE_NAMES, database_of, rejects_name};
 use crate::error::{Kind, SinkError};
 use crate::sql_error::SqlFailure;
 use crate::table::quote_name;
@@ -82,6 +82,9 @@ impl DorisClient {
             (Err(error), Some(database)) if says(&error.server_text(), "current database is not set") => {
                 setup.push(format!("USE {}", quote_name(database)));
                 Box::pin(self.send_once(what, statement, &setup)).await
+            }
+            (Err(error), _) if self.fence.is_some() && !unicode && rejects_name(&error) => {
+                Box::pin(self.send_once(what, statement, &[UNICODE_NAMES.to_owned()])).await
             }
             (answer, _) => answer,
         }

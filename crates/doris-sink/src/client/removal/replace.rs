@@ -21,19 +21,23 @@ impl Removal<'_> {
     }
 
     async fn replace(self, database: &str, table: &str, by: &str, scope: Scope) -> Result<(), SinkError> {
-        let what = format!("swapping in {database}.{by} to replace {table}");
+        let what = &format!("swapping in {database}.{by} to replace {table}");
         if self.client.catalog().describe_table(database, by).await?.is_none() {
             return Ok(());
         }
-        let sql = if self.client.catalog().describe_table(database, table).await?.is_none() {
-            format!("ALTER TABLE {} RENAME {}", name(database, by), quote_name(table))
+
+        let run = |sql: String| {
+            let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: scope.clone() };
+            async move { self.client.change_table(what, &statement, !statement.sql.is_ascii()).await }
+        };
+        let answer = if self.client.catalog().describe_table(database, table).await?.is_none() {
+            run(format!("ALTER TABLE {} RENAME {}", name(database, by), quote_name(table))).await
         } else {
             let table = name(database, table);
             let by = quote_name(by);
-            format!("ALTER TABLE {table} REPLACE WITH TABLE {by} PROPERTIES(\"swap\" = \"false\")")
+            let sql = format!("ALTER TABLE {table} REPLACE WITH TABLE {by} PROPERTIES(\"swap\" = \"false\")");
+            Box::pin(self.bypassing_bin(&sql, run)).await
         };
-        let statement = TableStatement { table: format!("{database}.{table}"), sql, scope };
-        let answer = self.client.change_table(&what, &statement, !statement.sql.is_ascii()).await;
         match answer {
             Err(error) if self.client.catalog().describe_table(database, by).await?.is_some() => Err(error),
             _ => Ok(()),
@@ -93,16 +97,15 @@ impl Removal<'_> {
         dropped
     }
 
-    /// Drops a table that will never be used again. Without the DROP privilege, it replaces the table `bin` instead, so
-    /// that only one such table remains.
+    /// Drops a table that will never be used again. Without the DROP privilege, it replaces the table `bin` instead and is
+    /// truncated, so that only one empty table remains.
     ///
     /// # Errors
-    /// Fails if the table was not dropped, also if it is `bin` now.
+    /// Fails if the table or its rows remain.
     pub async fn discard_table(self, database: &str, table: &str, bin: &str) -> Result<(), SinkError> {
-        let denied = match self.try_to_drop(database, table).await {
-            Err(error) if !error.is_retryable() => error,
-            other => return other,
-        };
+        if self.drop_if_allowed(database, table).await? {
+            return Ok(());
+        }
 
         let mut moved = self.replace(database, bin, table, Scope::SingleUse).await;
         if moved.as_ref().is_err_and(|error| !error.is_retryable()) {
@@ -110,13 +113,14 @@ impl Removal<'_> {
             moved = self.replace(database, bin, table, Scope::SingleUse).await;
         }
 
-        let left = match moved {
-            Ok(()) => bin,
-            Err(error) if error.is_retryable() => return Err(error),
-            Err(_) => table,
-        };
-        self.client.remnants.add(Remnant::NotDropped { database: database.to_owned(), table: left.to_owned() });
-        Err(denied)
+        let left = if moved.is_ok() { bin } else { table };
+        if moved.is_ok() && self.client.catalog().describe_table(database, bin).await?.is_some() {
+            moved = self.truncate(database, bin).await;
+        }
+        if moved.as_ref().is_err_and(|error| !error.is_retryable()) {
+            self.client.remnants.add(Remnant::NotDropped { database: database.to_owned(), table: left.to_owned() });
+        }
+        moved
     }
 
     /// Drops a table if the account may do that. Returns whether it did.

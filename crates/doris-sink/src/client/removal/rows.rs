@@ -13,7 +13,8 @@ impl Removal<'_> {
     /// Fails if the SQL statement fails.
     pub async fn truncate(self, database: &str, table: &str) -> Result<(), SinkError> {
         let sql = format!("TRUNCATE TABLE {}", name(database, table));
-        self.client.port.query(&format!("emptying {database}.{table}"), &sql).await.map(drop)
+        let what = &format!("emptying {database}.{table}");
+        self.bypassing_bin(&sql, |sql| async move { self.client.port.query(what, &sql).await.map(drop) }).await
     }
 
     /// Deletes the rows in the inclusive sequence number range `seq` from a staging table.
@@ -23,6 +24,15 @@ impl Removal<'_> {
     pub async fn empty_staging(self, database: &str, staging: &str, seq: (i64, i64)) -> Result<(), SinkError> {
         let selected = format!("{} WHERE {}", name(database, staging), range(seq));
         self.client.sql().delete_rows(&format!("emptying {database}.{staging}"), database, &selected).await
+    }
+
+    /// Deletes the rows of a table that meet all `terms`. Doris allows only comparisons of a column with constants.
+    ///
+    /// # Errors
+    /// Fails if the SQL statement fails.
+    pub async fn delete_where(self, database: &str, table: &str, terms: &[String]) -> Result<(), SinkError> {
+        let selected = format!("{} WHERE {}", name(database, table), terms.join(" AND "));
+        self.client.sql().delete_rows(&format!("erasing rows of {database}.{table}"), database, &selected).await
     }
 
     /// Deletes a shard's rows in an inclusive range of sequence numbers from an append target, and returns their count.

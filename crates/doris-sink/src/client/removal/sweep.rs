@@ -11,6 +11,7 @@ use crate::client::sql::literal;
 use crate::client::sql::queries::row_count;
 use crate::client::sql::write::{Affects, Write};
 use crate::error::{Kind, SinkError};
+use crate::load_clock::{self, LOADED_AT};
 use crate::table::{DELETE_SIGN, FoundTable, SEQUENCE_COL, quote_name};
 use crate::verify::{Layout, SinkKey};
 
@@ -56,6 +57,10 @@ fn statements(
         // Doris checks NOT NULL for a delete marker too.
         _ => c.key || !c.nullable && !found.filled.contains(&c.name),
     });
+    // A marked row has changed, and so counts as loaded now.
+    let read =
+        |name: &str| if name == LOADED_AT { literal(&load_clock::text(load_clock::now())) } else { quote_name(name) };
+    let values = Vec::from_iter(copied.clone().map(|column| read(&column.name))).join(", ");
     let copied = copied.map(|column| quote_name(&column.name)).collect::<Vec<_>>().join(", ");
     let (column, value) = match stale {
         StaleRows::Mark { column, value } => (quote_name(column), literal(value)),
@@ -64,7 +69,7 @@ fn statements(
     [
         rows.clone(),
         format!(
-            "INSERT INTO {table} ({copied}, {column}, {sequence}) SELECT {hint}{copied}, {value}, {up_to} FROM \
+            "INSERT INTO {table} ({copied}, {column}, {sequence}) SELECT {hint}{values}, {value}, {up_to} FROM \
              {rows} LIMIT {ROWS_PER_STATEMENT}"
         ),
     ]

@@ -11,6 +11,7 @@ use super::write::{Affects, Write};
 use crate::client::catalog::name;
 use crate::client::is_shard;
 use crate::error::SinkError;
+use crate::load_clock::{self, LOADED_AT};
 use crate::table::{APPEND_SEQ, ExistingColumn, Mode, SEQUENCE_COL, quote_name};
 
 /// Selects rows of a target table by shard, sequence number, key range and SQL condition.
@@ -43,6 +44,8 @@ pub enum Copied<'a> {
     OrElse(&'a str),
     /// This text in every row.
     Text(&'a str),
+    /// The time at which a row counts as loaded now.
+    LoadTime,
     /// The result of this SQL expression.
     Computed(&'a str),
 }
@@ -249,6 +252,7 @@ impl Sql<'_> {
             Copied::Column(from) => quote_name(from),
             Copied::OrElse(text) => format!("COALESCE({}, {})", quote_name(column), literal(text)),
             Copied::Text(text) => literal(text),
+            Copied::LoadTime => literal(&load_clock::text(load_clock::now())),
             Copied::Computed(sql) => (*sql).to_owned(),
         };
         let hidden = (rows.mode.holds_current_rows() && keeps_sequence).then_some(sequence);
@@ -271,6 +275,7 @@ impl Sql<'_> {
             APPEND_SEQ => Some(sequence.to_string()),
             "_ms_op" => Some(literal("d")),
             "_ms_ts" => Some(literal(time)),
+            LOADED_AT => Some(literal(&load_clock::text(load_clock::now()))),
             "_ms_gtid" | "_ms_file" | "_ms_pos" | "_ms_row" => None,
             name => Some(quote_name(name)),
         };

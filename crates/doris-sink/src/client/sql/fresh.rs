@@ -3,16 +3,17 @@
 use core::time::Duration;
 
 use millstream_wire::{Connection, Error, ResultSet};
+use tokio::time::Instant;
 
-use super::Sql;
-use super::{SqlPort, SqlResult, is_missing};
+use super::{READ_TIMEOUT, Sql, SqlPort, SqlResult, is_missing};
+use crate::mutex::lock;
 use crate::sql_error::SqlFailure;
 
 /// The timeout of a statement that may scan a whole table.
 pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// Disables caches, and overrides global settings that could affect results.
-const SETTINGS: [&str; 7] = [
+const SETTINGS: [&str; 6] = [
     "enable_sql_cache = false",
     "enable_query_cache = false",
     // An asynchronous materialized view may be stale during its grace period.
@@ -20,7 +21,6 @@ const SETTINGS: [&str; 7] = [
     "skip_missing_version = false",
     "enable_strict_cast = false",
     "sql_select_limit = 9223372036854775807",
-    "show_hidden_columns = false",
 ];
 
 /// Disables the caches of decoupled mode, which `SYNC` does not refresh.
@@ -47,7 +47,25 @@ pub(crate) async fn set(session: &mut Connection, settings: &str) -> Result<bool
     }
 }
 
+/// The setting that an error names first. Doris suggests similar variables after it.
+fn first_named(message: &str, settings: &[&str]) -> Option<usize> {
+    let place = |setting: &&str| message.find(setting.split(' ').next()?);
+    settings.iter().enumerate().filter_map(|(at, setting)| Some((place(setting)?, at))).min().map(|(_, at)| at)
+}
+
 impl Sql<'_> {
+    /// Logs in for a read of a small table that follows within a second. That read reports any failure.
+    pub async fn prepare_spare_session(self) {
+        let port = &self.client.port;
+        let session = match port.idle.fresh.take() {
+            Some((session, ())) => Ok(session),
+            None => port.uncached_session("opening a session", Rows::Live, READ_TIMEOUT).await,
+        };
+        if let Ok(session) = session {
+            port.keep_spare(session);
+        }
+    }
+
     /// The hint that keeps the SELECT of an INSERT fresh in decoupled mode. A follower forwards the statement to the
     /// master without these session settings.
     pub(crate) async fn fresh_hint(self, what: &str, session: &mut Connection) -> SqlResult<String> {
@@ -65,31 +83,48 @@ impl Sql<'_> {
 impl SqlPort {
     /// Opens a session that sees all visible loads. Send `SYNC` before reusing it later.
     pub(crate) async fn fresh_session(&self, what: &str, rows: Rows, timeout: Duration) -> SqlResult<Connection> {
-        let failed = |error| self.error(what, error);
-        let mut session = self.session(what, timeout).await?;
-        self.disable_caches(&mut session).await.map_err(failed)?;
-        let hidden = if rows == Rows::WithDeleted { ", show_hidden_columns = true" } else { "" };
-        session.execute(&format!("SET query_timeout = {}{hidden}", timeout.as_secs())).await.map_err(failed)?;
-        session.execute("SYNC").await.map_err(failed)?;
+        let mut session = self.uncached_session(what, rows, timeout).await?;
+        session.execute("SYNC").await.map_err(|error| self.error(what, error))?;
         Ok(session)
     }
 
-    /// One unknown variable fails a whole SET, so the first session finds out which ones this version has.
-    async fn disable_caches(&self, session: &mut Connection) -> Result<(), Error> {
-        let known = self.read_settings.lock().ok().and_then(|known| known.clone());
-        if let Some(known) = known
-            && set(session, &known).await?
+    async fn uncached_session(&self, what: &str, rows: Rows, timeout: Duration) -> SqlResult<Connection> {
+        let mut session = self.session(what, timeout).await?;
+        let own = format!("show_hidden_columns = {}, query_timeout = {}", rows == Rows::WithDeleted, timeout.as_secs());
+        self.disable_caches(&mut session, &own).await.map_err(|error| self.error(what, error))?;
+        Ok(session)
+    }
+
+    /// Also applies the `own` settings of the session. One unknown variable fails a whole SET, so the first session finds
+    /// out which ones this version has.
+    async fn disable_caches(&self, session: &mut Connection, own: &str) -> Result<(), Error> {
+        let known = lock(&self.read_settings).clone();
+        let mut settings = known.unwrap_or_else(|| [SETTINGS.as_slice(), &NOT_FORWARDED].concat());
+
+        while let Err(error) =
+            session.execute(&format!("SET {}", [&settings, [own].as_slice()].concat().join(", "))).await
         {
-            return Ok(());
+            let message = error.server_error().map(|error| error.message.as_str());
+            let Some(unknown) = message.and_then(|message| first_named(message, &settings)) else { return Err(error) };
+            settings.remove(unknown);
         }
-        let mut supported = Vec::new();
-        for setting in SETTINGS.into_iter().chain(NOT_FORWARDED) {
-            supported.extend(set(session, setting).await?.then_some(setting));
-        }
-        if let Ok(mut known) = self.read_settings.lock() {
-            *known = Some(supported.join(", "));
-        }
+        *lock(&self.read_settings) = Some(settings);
         Ok(())
+    }
+
+    /// A fresh session for statements on small tables. Pass it to [`Self::keep_spare`] afterwards.
+    pub(crate) async fn spare_session(&self, what: &str) -> SqlResult<Connection> {
+        if let Some((mut session, ())) = self.idle.fresh.take()
+            && session.execute("SYNC").await.is_ok()
+        {
+            return Ok(session);
+        }
+        self.fresh_session(what, Rows::Live, READ_TIMEOUT).await
+    }
+
+    /// Closes the session, unless another statement needs it soon.
+    pub(crate) fn keep_spare(&self, session: Connection) {
+        self.idle.fresh.keep(session, (), Instant::now());
     }
 
     /// Runs one query that may scan a table.
@@ -102,12 +137,12 @@ impl SqlPort {
 
     /// Runs one query on a small table. Returns `None` if the table does not exist.
     pub(crate) async fn read_if_exists(&self, what: &str, sql: &str) -> SqlResult<Option<ResultSet>> {
-        let mut session = self.fresh_session(what, Rows::Live, super::READ_TIMEOUT).await?;
-        let result = session.query_all(sql).await;
-        session.close().await;
-        match result {
-            Err(error) if is_missing(&error) => Ok(None),
-            result => result.map(Some).map_err(|error| self.refused(sql, what, error)),
-        }
+        let mut session = self.spare_session(what).await?;
+        let found = match session.query_all(sql).await {
+            Err(error) if is_missing(&error) => None,
+            result => Some(result.map_err(|error| self.refused(sql, what, error))?),
+        };
+        self.keep_spare(session);
+        Ok(found)
     }
 }

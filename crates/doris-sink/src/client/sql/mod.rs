@@ -3,6 +3,7 @@
 
 pub(crate) mod copy;
 pub(crate) mod fresh;
+pub(crate) mod idle;
 pub(crate) mod key_ranges;
 pub(crate) mod optional;
 pub(crate) mod queries;
@@ -12,11 +13,12 @@ pub(crate) mod write;
 
 use core::time::Duration;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 
 use millstream_wire::{ConnectOptions, Connection, Error, ResultSet};
 use tokio::time::Instant;
 
+use self::idle::IdleSessions;
 use self::sessions::Sessions;
 use super::DorisClient;
 use super::endpoint::host_port;
@@ -28,7 +30,7 @@ use crate::privileges;
 use crate::response::Message;
 use crate::secrets::Secrets;
 use crate::sql_error::{SqlFailure, says_missing};
-use crate::table::{ExistingColumn, ExistingTable, FoundTable, Model, Partitions, quote_name};
+use crate::table::{ExistingColumn, quote_name};
 use crate::txn::{TxnRow, TxnStatus};
 
 /// The read timeout for a statement.
@@ -39,7 +41,8 @@ const TURN: Duration = Duration::from_secs(1);
 pub(crate) const UNICODE_NAMES: &str = "SET enable_unicode_name_support = true";
 
 /// Quotes `text` as an SQL string literal. Like MySQL, Doris treats backslashes as escapes.
-pub(crate) fn literal(text: &str) -> String {
+#[must_use]
+pub fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
@@ -69,7 +72,9 @@ pub(crate) struct SqlPort {
     /// The cached result of probing the FE.
     pub(crate) cluster: Mutex<Option<Cluster>>,
     /// The cached list of session settings that prevent stale reads and that this FE supports.
-    pub(crate) read_settings: Mutex<Option<String>>,
+    pub(crate) read_settings: Mutex<Option<Vec<&'static str>>>,
+    pub(crate) idle: Arc<IdleSessions>,
+    begun: Once,
 }
 
 pub(crate) type SqlResult<T> = Result<T, SinkError>;
@@ -112,7 +117,14 @@ impl SqlPort {
             version: Mutex::default(),
             cluster: Mutex::default(),
             read_settings: Mutex::default(),
+            idle: Arc::default(),
+            begun: Once::new(),
         })
+    }
+
+    /// Takes over an earlier client's session and what is known of its FE, unless this client has had a session.
+    pub(crate) fn begin(&self) {
+        self.begun.call_once(|| self.inherit_session());
     }
 
     /// Changes the connection options of every FE.
@@ -197,6 +209,7 @@ impl SqlPort {
     /// Statements take turns on one session, so that each sees the earlier ones even behind a load balancer. A slow one
     /// keeps its session but gives up its turn, so that one table cannot block the statements of all others.
     async fn run(&self, sql: &str) -> Result<ResultSet, Error> {
+        self.begin();
         let mut turn = self.sessions.current().lock().await;
         // Take the session out while it is in use, so that a cancelled call drops it.
         let mut idle = turn.take().filter(|(session, used)| session.is_usable() && used.elapsed() < IDLE);
@@ -244,10 +257,16 @@ impl SqlPort {
     /// Runs a CREATE statement. `non_ascii` is whether it has non-ASCII names.
     ///
     /// Such names need a session setting, which every version has and every account may change. The setting is enabled
-    /// only when needed, because it can make Doris reject other names.
+    /// only when needed, because it can make Doris reject other names. Since 4.0, names such as `a b` need it too. It is
+    /// the default there, but not after an upgrade.
     pub(crate) async fn create(&self, what: &str, sql: &str, non_ascii: bool) -> SqlResult<()> {
-        let made = if non_ascii { self.run_with(UNICODE_NAMES, sql).await } else { Box::pin(self.run(sql)).await };
-        made.map(drop).map_err(|error| self.refused(sql, what, error))
+        if !non_ascii {
+            match Box::pin(self.run(sql)).await.map_err(|error| self.refused(sql, what, error)) {
+                Err(error) if rejects_name(&error) => {}
+                made => return made.map(drop),
+            }
+        }
+        self.run_with(UNICODE_NAMES, sql).await.map(drop).map_err(|error| self.refused(sql, what, error))
     }
 
     /// See [`Self::version`](field@Self::version).
@@ -304,6 +323,10 @@ pub(crate) fn txn_rows(result: &ResultSet) -> Vec<TxnRow> {
     (0..result.len()).filter_map(one).collect()
 }
 
+pub(crate) fn rejects_name(error: &SinkError) -> bool {
+    says(&error.server_text(), "incorrect … name")
+}
+
 fn yes(text: Option<&str>) -> bool {
     text.is_some_and(|text| text.eq_ignore_ascii_case("yes") || text.eq_ignore_ascii_case("true"))
 }
@@ -324,55 +347,6 @@ pub(crate) fn described(result: &ResultSet) -> Vec<(ExistingColumn, bool)> {
     (0..result.len()).filter_map(one).collect()
 }
 
-/// Combines the output of `DESC` and `SHOW CREATE TABLE`.
-///
-/// Doris does not escape names in the statement, so clauses are recognized only at the start of a line after the column
-/// list. The key comes from `DESC`, which lists the key columns first and in key order.
-pub(crate) fn read_create_table(sql: &str, described: Vec<(ExistingColumn, bool)>) -> FoundTable {
-    let options = sql.rfind("\n) ENGINE").and_then(|at| sql.get(at..)).unwrap_or(sql);
-    let mut lines = options.lines().map(str::trim_start);
-    let mut model = Model::Other;
-    let mut clustered = false;
-    let mut partitions = Partitions::None;
-    for line in lines.by_ref() {
-        let begins = |words: &str| line.get(..words.len()).is_some_and(|head| head.eq_ignore_ascii_case(words));
-        match line {
-            _ if begins("UNIQUE KEY") => model = Model::Unique,
-            _ if begins("DUPLICATE KEY") => model = Model::Duplicate,
-            _ if begins("AGGREGATE KEY") => model = Model::Aggregate,
-            _ if begins("CLUSTER BY") => clustered = true,
-            _ if begins("AUTO PARTITION BY") => partitions = Partitions::Automatic,
-            _ if begins("PARTITION BY") => partitions = Partitions::Fixed,
-            _ if begins("PROPERTIES") => break,
-            _ => {}
-        }
-    }
-    let properties: Vec<&str> = lines.collect();
-    let property = |name: &str| {
-        let rest = |line: &&str| line.strip_prefix('"')?.strip_prefix(name)?.strip_prefix("\" = \"").map(str::to_owned);
-        Some(properties.iter().find_map(rest)?.split('"').next()?.to_owned())
-    };
-    if property("dynamic_partition.enable").is_some_and(|on| on.eq_ignore_ascii_case("true")) {
-        partitions = Partitions::Fixed;
-    }
-    let filled = described.iter().filter(|(_, filled)| *filled).map(|(column, _)| column.name.clone()).collect();
-    let columns: Vec<ExistingColumn> = described.into_iter().map(|(column, _)| column).collect();
-    FoundTable {
-        filled,
-        clustered,
-        partitions,
-        table: ExistingTable {
-            model,
-            keys: columns.iter().filter(|column| column.key).map(|column| column.name.clone()).collect(),
-            columns,
-            sequence_type: property("function_column.sequence_type").map(|ty| ty.to_ascii_lowercase()),
-            sequence_col: property("function_column.sequence_col"),
-            merge_on_write: property("enable_unique_key_merge_on_write")
-                .is_some_and(|on| on.eq_ignore_ascii_case("true")),
-        },
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -380,38 +354,5 @@ mod tests {
     #[test]
     fn literals_are_quoted() {
         assert_eq!(literal("a'b\\_%"), "'a''b\\\\_%'");
-    }
-
-    fn column(name: &str, key: bool) -> (ExistingColumn, bool) {
-        (ExistingColumn { name: name.into(), type_text: "int".into(), nullable: false, key }, name == "filled")
-    }
-
-    /// Uses statements in the FE's format, with unusual names and comments.
-    #[test]
-    fn create_table_unusual_names_is_parsed() {
-        let sql = |options: &str, more: &str| {
-            format!(
-                "CREATE TABLE `t` (\n  `i\"d` bigint NOT NULL COMMENT \"DUPLICATE KEY(`x`)\",\n  `b)'` int NULL COMMENT 'it''s \\' \"'\n\
-                 ) ENGINE=OLAP\n{options}\nCOMMENT 'OLAP'\nDISTRIBUTED BY HASH(`i\"d`) BUCKETS AUTO\nPROPERTIES (\n\
-                 \"replication_allocation\" = \"tag.location.default: 1\",\n\"enable_unique_key_merge_on_write\" = \"true\",\n{more}\
-                 \"light_schema_change\" = \"true\"\n);"
-            )
-        };
-        let columns = || vec![column("i\"d", true), column("b)'", true), column("filled", false), column("`", false)];
-        let unique = "UNIQUE KEY(`i\"d`, `b)'`)";
-        let found = read_create_table(&sql(unique, "\"function_column.sequence_type\" = \"BIGINT\",\n"), columns());
-        assert_eq!((found.table.model, found.table.keys.join("+").as_str()), (Model::Unique, "i\"d+b)'"));
-        assert_eq!((found.table.sequence_type.as_deref(), found.table.sequence_col), (Some("bigint"), None));
-        assert!(found.table.merge_on_write && !found.clustered && found.partitions == Partitions::None);
-        assert_eq!(found.filled, ["filled"]);
-
-        let shaped = format!("{unique}\nCLUSTER BY (`b)'`)\nAUTO PARTITION BY RANGE (date_trunc(`d`, 'day'))\n()");
-        let found = read_create_table(&sql(&shaped, "\"function_column.sequence_col\" = \"V\",\n"), columns());
-        assert!(found.clustered && found.partitions == Partitions::Automatic);
-        assert_eq!(found.table.sequence_col.as_deref(), Some("V"));
-        let log = "DUPLICATE KEY(`i\"d`)\nPARTITION BY RANGE(`d`)\n(PARTITION p1 VALUES [('1'), ('2')))";
-        let found = read_create_table(&sql(log, ""), columns());
-        assert_eq!((found.table.model, found.partitions), (Model::Duplicate, Partitions::Fixed));
-        assert_eq!(read_create_table("", Vec::new()).table.model, Model::Other);
     }
 }

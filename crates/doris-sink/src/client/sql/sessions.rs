@@ -34,6 +34,17 @@ impl Sessions {
         self.current_extra().unwrap_or(&self.main)
     }
 
+    /// Call it before any statement.
+    pub(super) fn set_main(&self, session: Connection) {
+        if let Ok(mut main) = self.main.try_lock() {
+            *main = Some((session, Instant::now()));
+        }
+    }
+
+    pub(super) fn take_main(&mut self) -> Option<(Connection, Instant)> {
+        self.main.get_mut().take()
+    }
+
     pub(crate) fn is_on_main(&self) -> bool {
         self.current_extra().is_none()
     }
@@ -51,6 +62,22 @@ impl Sql<'_> {
     /// Fails if the FE is unreachable, or rejects the login or `SYNC`.
     pub async fn open_session(self, number: usize) -> Result<(), SinkError> {
         on_session(number, self.client.port.query("opening another session", "SYNC")).await.map(drop)
+    }
+
+    /// Runs `work` on an extra session, so that it does not delay the statements of others. `hint` chooses the session.
+    /// It sees the effects of all earlier statements, and the main session then sees its own.
+    ///
+    /// # Errors
+    /// Fails if the main session cannot catch up with the work.
+    pub async fn beside_main<F: Future>(self, hint: usize, work: F) -> Result<F::Output, SinkError> {
+        let number = (hint % (SESSIONS - 1)).saturating_add(1);
+        // The account may be at its limit of connections.
+        if self.open_session(number).await.is_err() {
+            return Ok(work.await);
+        }
+
+        let output = on_session(number, work).await;
+        self.client.port.query("catching up with another session", "SYNC").await.map(|_| output)
     }
 
     /// Closes the extra sessions that are idle.

@@ -9,7 +9,7 @@ use millstream_wire::internal::parse_binary_value;
 use millstream_wire::response::ColumnDefinition;
 
 use super::json;
-use super::number::{self, DecimalShape};
+use super::number::{self, DecimalShape, Rounding};
 use super::result::ResultField;
 use super::temporal::{self, Fraction};
 use super::text::{self, ShortLabel};
@@ -88,6 +88,7 @@ pub(super) enum Field {
     Float,
     Double,
     Decimal(DecimalShape),
+    WideDecimal(DecimalShape, Rounding),
     Date,
     Time(Fraction),
     DateTime(Fraction),
@@ -138,6 +139,9 @@ impl Field {
             (T::Float, Kind::Float) => Self::Float,
             (T::Double, Kind::Double) => Self::Double,
             (T::Decimal { precision, scale }, Kind::Decimal) => Self::Decimal(DecimalShape::new(*precision, *scale)?),
+            (T::Decimal { precision, scale }, Kind::WideDecimal { scale: stored }) => {
+                Self::WideDecimal(DecimalShape::new(*precision, *scale)?, Rounding::new(*scale, *stored)?)
+            }
             (T::Date, Kind::Date) => Self::Date,
             (T::Time { fsp }, Kind::Time { fsp: shown }) if fsp == shown => Self::Time(Fraction::new(*fsp)?),
             (T::DateTime { fsp }, Kind::DateTime { fsp: shown }) if fsp == shown => {
@@ -167,7 +171,7 @@ impl Field {
                 Self::Enum { bytes: *bytes, labels: ShortLabel::all(labels)? }
             }
             (T::Set { bytes: bytes @ 1..=8, .. }, Kind::Set { labels }) => {
-                Self::Set { bytes: *bytes, labels: ShortLabel::all(labels)? }
+                Self::Set { bytes: *bytes, labels: ShortLabel::of_set(labels)? }
             }
             _ => return None,
         })
@@ -213,7 +217,7 @@ impl Field {
                 Self::Hex { counted: Counted::length_encoded(longest), shortest }
             }
             (T::Enum { .. }, Kind::Enum { labels }) => Self::Enum { bytes, labels: ShortLabel::all(labels)? },
-            (T::Set { .. }, Kind::Set { labels }) => Self::Set { bytes, labels: ShortLabel::all(labels)? },
+            (T::Set { .. }, Kind::Set { labels }) => Self::Set { bytes, labels: ShortLabel::of_set(labels)? },
             (ty, kind) => Self::Result(ResultField::new(ty, kind, bytes)?),
         })
     }
@@ -245,6 +249,7 @@ impl Field {
             Self::Float => (behind(4), number::float(out, at, f32::from_le_bytes(image.get(from)))?),
             Self::Double => (behind(8), number::double(out, at, f64::from_le_bytes(image.get(from)))?),
             Self::Decimal(shape) => (behind(shape.bytes), shape.write(image, from, out, at)?),
+            Self::WideDecimal(shape, rounding) => (behind(shape.bytes), rounding.write(shape, image, from, out, at)?),
             Self::Date => (behind(3), temporal::date(out, at, image.little(from, 3) as u32)?),
             Self::Time(digits) => {
                 let at = temporal::time(out, at, image.big(from, 3) as u32)?;
@@ -300,7 +305,7 @@ impl Field {
                 while bits != 0 {
                     end = labels.get(bits.trailing_zeros() as usize)?.write(out, next);
                     bits &= bits - 1;
-                    next = end + usize::from(end > at);
+                    next = end + 1;
                 }
                 (behind(*bytes), end)
             }

@@ -250,7 +250,7 @@ impl LinePlan {
         }
         *sequence = at;
         at = out.put(at, [COLUMN]);
-        *end = number::signed(out, at, meta.seq);
+        *end = number::unsigned(out, at, meta.seq.try_into().ok()?);
         // Separators and quotes are ASCII, so the line is UTF-8 if and only if each of its texts is.
         let is_text = unchecked == usize::MAX || simdutf8::basic::from_utf8(out.slice(unchecked..at)?).is_ok();
         let is_read = from == bytes.len() || self.has_more_values && from < bytes.len();

@@ -1,6 +1,7 @@
 //! Integers, decimals and floats.
 
 use super::window::Window;
+use crate::encode::wide_decimal::PRECISION;
 
 const BILLION: u64 = 1_000_000_000;
 
@@ -184,5 +185,65 @@ impl DecimalShape {
             at += usize::from(self.last_digits);
         }
         (u64::from(greatest) < BILLION && greatest >= u32::from(negative)).then_some(at)
+    }
+}
+
+/// Fits the text of a wide DECIMAL into Doris' precision.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rounding {
+    /// The digits after the point in the source, and in Doris.
+    scale: u8,
+    stored: u8,
+}
+
+impl Rounding {
+    pub(super) fn new(scale: u8, stored: u8) -> Option<Self> {
+        (stored <= scale && (stored > 0 || scale == 0)).then_some(Self { scale, stored })
+    }
+
+    /// Writes a packed DECIMAL, rounded. Inlined, it would slow down the loop over all other columns.
+    #[inline(never)]
+    pub(super) fn write(
+        self,
+        shape: &DecimalShape,
+        image: &Window,
+        from: usize,
+        out: &mut Window,
+        at: usize,
+    ) -> Option<usize> {
+        let end = shape.write(image, from, out, at)?;
+        self.apply(out, at, end)
+    }
+
+    /// Rounds the number at `start..end` in place, and returns its new end. Returns `None` if it is too large, if a carry
+    /// reaches the point, or if it may become a negative zero.
+    #[inline(always)]
+    pub(super) fn apply(self, out: &mut Window, start: usize, end: usize) -> Option<usize> {
+        let is_negative = out.byte(start) == b'-';
+        let first = start + usize::from(is_negative);
+        let point = end.checked_sub(usize::from(self.scale) + usize::from(self.scale > 0))?;
+        let whole_digits = point.checked_sub(first)?;
+        if !(1..=usize::from(PRECISION.checked_sub(self.stored)?)).contains(&whole_digits) {
+            return None;
+        }
+        if self.scale > 0 && out.byte(point) != b'.' {
+            return None;
+        }
+
+        let kept = end - usize::from(self.scale - self.stored);
+        if is_negative && out.slice(first..kept)?.iter().all(|byte| *byte <= b'0') {
+            return None;
+        }
+
+        if kept < end && out.byte(kept) >= b'5' {
+            let mut last = kept - 1;
+            while out.byte(last) == b'9' {
+                out.put(last, *b"0");
+                last -= 1;
+            }
+            let digit = Some(out.byte(last)).filter(u8::is_ascii_digit)?;
+            out.put(last, [digit + 1]);
+        }
+        Some(kept)
     }
 }

@@ -1,10 +1,12 @@
 //! The values that have another encoding in a result row of the binary protocol than in a row image.
 
+use core::ops::Range;
+
 use fearless_simd::prelude::*;
 use fearless_simd::u8x32;
 use millstream_binlog::{ColumnType, Date, DateTime};
 
-use super::number;
+use super::number::{self, Rounding};
 use super::temporal::{self, Fraction};
 use super::window::Window;
 use crate::encode::value::Kind;
@@ -16,6 +18,7 @@ pub(super) enum ResultField {
     Bit,
     Year { bytes: u8 },
     Decimal,
+    WideDecimal(Rounding),
     Date,
     Time(Fraction),
     DateTime { fraction: Fraction, first_year: u16 },
@@ -29,6 +32,9 @@ impl ResultField {
             (T::Bit { .. }, Kind::Bit { .. }) => Self::Bit,
             (T::Year, Kind::Year) => Self::Year { bytes },
             (T::Decimal { .. }, Kind::Decimal) => Self::Decimal,
+            (T::Decimal { scale, .. }, Kind::WideDecimal { scale: stored }) => {
+                Self::WideDecimal(Rounding::new(*scale, *stored)?)
+            }
             (T::Date, Kind::Date) => Self::Date,
             (T::Time { .. }, Kind::Time { fsp }) => Self::Time(Fraction::new(*fsp)?),
             (T::DateTime { .. }, Kind::DateTime { fsp }) => {
@@ -64,7 +70,11 @@ impl ResultField {
                 let year = Some(row.little(from, *bytes)).filter(|year| (1901..=2155).contains(year))?;
                 return Some((from + usize::from(*bytes), number::unsigned(out, at, year)));
             }
-            Self::Decimal => decimal(simd, row.get(from + 1), length, out, at)?,
+            Self::Decimal => decimal(simd, row, from + 1..end, out, at)?,
+            Self::WideDecimal(rounding) => {
+                let copied = decimal(simd, row, from + 1..end, out, at)?;
+                rounding.apply(out, at, copied)?
+            }
             Self::Date => date(out, at, date_time(row, from)?.date)?,
             Self::Time(fraction) => {
                 // Only a positive time of less than a day.
@@ -112,21 +122,35 @@ fn date(out: &mut Window, at: usize, Date { year, month, day }: Date) -> Option<
     temporal::day(out, at, [year.into(), month.into(), day.into()])
 }
 
-/// Copies the text of a DECIMAL from the start of `block`, unless it may have ZEROFILL padding or be a negative zero.
+/// Copies the text of a DECIMAL, unless it may have ZEROFILL padding or be a negative zero.
 #[inline(always)]
-fn decimal<S: Simd>(simd: S, block: [u8; 32], length: u8, out: &mut Window, at: usize) -> Option<usize> {
-    let is_plain = match block {
-        [b'0', next, ..] => length == 1 || next == b'.',
-        [b'-', next, ..] => length > 1 && (b'1'..=b'9').contains(&next),
+fn decimal<S: Simd>(simd: S, row: &Window, text: Range<usize>, out: &mut Window, at: usize) -> Option<usize> {
+    const LONGEST: usize = 67;
+
+    let length = text.end - text.start;
+    let is_plain = match row.get(text.start) {
+        [b'0', next] => length == 1 || next == b'.',
+        [b'-', next] => length > 1 && (b'1'..=b'9').contains(&next),
         _ => true,
     };
-    if !is_plain || !(1..=32).contains(&length) {
+    if !is_plain || !(1..=LONGEST).contains(&length) {
         return None;
     }
 
-    // In ASCII, `-` and `.` are followed by `/` and the digits.
-    let lanes = u8x32::load_array(simd, block);
-    let others = (lanes.simd_lt(b'-') | lanes.simd_eq(b'/') | lanes.simd_gt(b'9')).to_bitmask();
-    out.put(at, block);
-    (others & !(u64::MAX << length) == 0).then_some(at + usize::from(length))
+    let mut copied = 0;
+    loop {
+        // In ASCII, `-` and `.` are followed by `/` and the digits.
+        let lanes = u8x32::load_array(simd, row.get(text.start + copied));
+        let others = (lanes.simd_lt(b'-') | lanes.simd_eq(b'/') | lanes.simd_gt(b'9')).to_bitmask();
+        out.put(at + copied, lanes.to_array());
+
+        let left = length - copied;
+        if left <= 32 {
+            return (others & !(u64::MAX << left) == 0).then_some(at + length);
+        }
+        if others != 0 {
+            return None;
+        }
+        copied += 32;
+    }
 }

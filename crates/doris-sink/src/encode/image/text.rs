@@ -129,6 +129,11 @@ impl ShortLabel {
         labels.iter().map(|label| Self::new(&label.text)).collect()
     }
 
+    /// Returns `None` if a label is empty, because no comma follows one at the start of a value.
+    pub(super) fn of_set(labels: &[Member]) -> Option<Box<[Self]>> {
+        if labels.iter().any(|label| label.text.is_empty()) { None } else { Self::all(labels) }
+    }
+
     fn new(text: &[u8]) -> Option<Self> {
         let mut block = [b','; 32];
         block[..30].get_mut(..text.len())?.copy_from_slice(text);

@@ -12,7 +12,7 @@ use crate::config::helper_names::belongs_to;
 type Object = Map<String, Value>;
 
 /// The fields that keep their name and their value.
-const UNCHANGED: [&str; 27] = [
+const UNCHANGED: [&str; 26] = [
     "could_be_mirror",
     "departed",
     "excluded",
@@ -22,7 +22,6 @@ const UNCHANGED: [&str; 27] = [
     "has_late_key",
     "has_lost_key",
     "history_end",
-    "history_lacks_rows",
     "keeps_deleted",
     "keeps_rows",
     "kept_computed",
@@ -50,6 +49,7 @@ struct Notes {
     last: Option<String>,
     parked: Option<Object>,
     history_lacks_marker: bool,
+    history_lacks_rows: bool,
     /// The ID of a comparison of all upsert targets that is due.
     unchecked: Option<u64>,
 
@@ -219,9 +219,6 @@ impl Notes {
         for OfTarget { target, fact } in &self.target_gaps {
             records.set(target, "gap", fact.clone());
         }
-        for OfTarget { target, fact } in &self.history_faults {
-            records.push(target, "history_faults", fact.clone());
-        }
 
         let single_values = [
             (&self.adopted_keys, "adopted_key"),
@@ -257,7 +254,7 @@ impl Notes {
         let doubts =
             records.0.values_mut().filter_map(|it| it.get_mut("comparison")?.get_mut("doubt")?.as_object_mut());
         for doubt in doubts {
-            doubt.insert("cause".to_owned(), json!("accepted_transactions"));
+            doubt.entry("cause").or_insert_with(|| json!("accepted_transactions"));
         }
 
         let Some(id) = self.unchecked else { return };
@@ -268,17 +265,27 @@ impl Notes {
         }
     }
 
-    /// A missing truncate marker was a flag of the table before histories had faults.
-    fn add_missing_markers(&self, targets: &[KnownTarget], records: &mut Records) {
-        if !self.history_lacks_marker {
-            return;
-        }
-
+    /// A history that was known to differ from the source is in doubt. An ignored fault was that of a plain log.
+    fn add_history_doubts(&self, targets: &[KnownTarget], records: &mut Records) {
         for KnownTarget { name, .. } in targets.iter().filter(|target| target.mode.as_deref() != Some("upsert")) {
-            let is_it = |it: &OfTarget| it.target == *name && it.fact.get("cause") == Some(&json!("missing_marker"));
-            if !self.history_faults.iter().any(is_it) {
-                let fault = json!({ "cause": "missing_marker", "severity": "warning", "is_in_new_table": false });
-                records.push(name, "history_faults", fault);
+            let faults = self.history_faults.iter().filter(|it| it.target == *name);
+            let causes_of = |it: &OfTarget| it.fact.get("cause").cloned();
+            if self.history_lacks_rows || faults.clone().filter_map(causes_of).any(|it| it == "dropped_partition") {
+                records.set(name, "has_rows_of_partitions", true);
+            }
+
+            let reported = faults.filter(|it| it.fact.get("severity") != Some(&json!("ignored")));
+            let causes = Vec::from_iter(reported.filter_map(causes_of));
+            let cause =
+                if self.history_lacks_marker || self.history_lacks_rows || causes.iter().any(|it| it != "cascade") {
+                    "statement"
+                } else if causes.is_empty() {
+                    continue;
+                } else {
+                    "cascades"
+                };
+            if let Some(comparison) = records.field(name, "comparison", json!({})).as_object_mut() {
+                comparison.insert("doubt".to_owned(), json!({ "id": 0, "cause": cause, "has_failed": false }));
             }
         }
     }
@@ -322,7 +329,7 @@ pub(super) fn convert(stored: &Value, targets: &[KnownTarget]) -> Result<Value, 
     let mut records = Records::default();
     old.add_numbered(&mut records);
     old.add_named(&mut records);
-    old.add_missing_markers(targets, &mut records);
+    old.add_history_doubts(targets, &mut records);
     old.add_doubts(targets, &mut records);
 
     let mut new = Object::new();

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::verification::{self, CountedDifference};
 use crate::checkpoint::resume::{ResumePoint, Resuming};
 use crate::checkpoint::{
-    Backend as _, FaultCause, GapCause, Leftover, MemoryBackend, PendingChanges, Request, Store, StoreError, Trigger,
+    Backend as _, DoubtCause, GapCause, Leftover, MemoryBackend, PendingChanges, Request, Store, StoreError, Trigger,
 };
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::name::QualifiedName;
@@ -91,9 +91,8 @@ fn each_fact_goes_to_its_target() {
     assert_eq!([a, b, log].map(|it| it.gap_cause()), [Some(GapCause::WentBack), None, None]);
     assert_eq!([a, b, log].map(|it| it.retry.map(|retry| retry.attempts)), [None, Some(3), None]);
     assert_eq!([a, b, log].map(|it| it.resumed_for_resync), [None, None, Some(TargetNo(3))]);
-    for cause in [FaultCause::Cascade, FaultCause::MissingMarker] {
-        assert_eq!([a, b, log].map(|it| it.history_faults.has(&cause)), [false, false, true]);
-    }
+    let doubts = [a, b, log].map(|it| it.comparison.doubt.map(|doubt| doubt.cause));
+    assert_eq!(doubts, [None, None, Some(DoubtCause::Statement)]);
 
     assert!(a.is_outdated && a.is_of_dropped_table && a.awaits_replacement && a.adopted_key == ["day"]);
     assert_eq!([&a.reloaded_columns, &b.reloaded_columns], [&Some(Vec::new()), &None]);
@@ -108,7 +107,7 @@ fn every_fact_about_the_table_stays() {
     let stored = json!({
         "could_be_mirror": true, "excluded": ["x"], "from_catalog": { "server": "s", "file": "f", "offset": 4 },
         "frozen_columns": ["f"], "gaps": ["g"], "has_late_key": true, "has_lost_key": true, "history_end": [1, 2],
-        "history_lacks_rows": true, "keeps_deleted": true, "keeps_rows": true, "kept_computed": ["c"],
+        "keeps_deleted": true, "keeps_rows": true, "kept_computed": ["c"],
         "keyless_since": 3, "last_kept": 0, "marked_at": 5, "mismatch": 6, "old_tables": [["ods", "o"]],
         "rebuild_refused": true, "reload_tables": ["r"], "reloaded_at": 7, "renamed_to": ["d", "u"],
         "renames": [["a", "b"]], "superseded": ["s"],

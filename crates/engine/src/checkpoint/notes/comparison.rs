@@ -45,6 +45,9 @@ pub(crate) struct Found {
     /// Whether Doris has rows that the source lacks. They must not pass for kept rows.
     pub(crate) has_extra_rows: bool,
     pub(crate) remedy: Remedy,
+    /// A hash of the condition, if only `verify --where` has found it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) range: Option<u32>,
 }
 
 impl Found {
@@ -67,6 +70,8 @@ impl Found {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Remedy {
     Repair,
+    /// The `verify --where` that has found it, with `--repair`.
+    RepairRange,
     /// Too many keys differ for a repair, or the table has no key.
     Sweep,
     /// No load can overwrite the rows, so the resync must fill a new table.
@@ -152,9 +157,15 @@ impl Comparison {
     pub(crate) fn read_again(&mut self, from: i64, is_history: bool) {
         self.difference.take_if(|it| it.found_at <= from);
         // The snapshot may have begun before the doubt, so an upsert target is still compared if that is possible.
-        if self.doubt.take_if(|it| !it.is_due() || is_history).is_some() {
-            self.suspects.retain(|it| it.statements == Statements::None || it.is_trusted());
+        if !is_history && self.doubt.is_some_and(|it| !it.is_due()) {
+            self.forget_doubt();
         }
+    }
+
+    /// Ends the doubt without a verdict, because the rows are replaced.
+    pub(crate) fn forget_doubt(&mut self) {
+        self.doubt = None;
+        self.suspects.retain(|it| it.statements == Statements::None || it.is_trusted());
     }
 }
 

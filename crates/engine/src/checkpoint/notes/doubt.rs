@@ -12,7 +12,7 @@ pub(crate) struct Doubt {
     /// Only a comparison that began with this ID ends the doubt.
     pub(crate) id: u64,
     pub(crate) cause: DoubtCause,
-    /// Whether a comparison has ended without a result.
+    /// Whether a comparison has ended without a result, or nothing corrects a history unasked.
     pub(crate) has_failed: bool,
     /// Whether only a command starts the comparison. The topology sets this from `schema.reread`.
     #[serde(skip)]
@@ -45,6 +45,8 @@ pub(crate) enum DoubtCause {
     UnseenWrites,
     Cascades,
     UncheckedLoad,
+    /// A newer copy of the state may have deleted rows of a mirror, and compaction removes all traces of that.
+    OldState,
     SourceRestart,
     ReplicationSettings,
     /// The source has reported an incident, or the stream has skipped a part of the binlog.
@@ -57,6 +59,10 @@ pub(crate) enum DoubtCause {
     Upgrade,
     /// The rows were loaded without cascades, or by comparing text as bytes. Queries may compensate for that.
     ChangedRules,
+    /// A statement has changed the rows of a history's table without row events.
+    Statement,
+    /// A history has rows that were written with another key, filter or expression.
+    Settings,
 }
 
 impl DoubtCause {
@@ -74,18 +80,31 @@ impl DoubtCause {
             Self::UnseenWrites => "a logged statement that can fire a trigger",
             Self::Cascades => "foreign key cascades",
             Self::UncheckedLoad => "a load during a change of its columns",
+            Self::OldState => "a start from an old copy of the state",
             Self::SourceRestart => "a restart of the source",
             Self::ReplicationSettings => "a time in which the source's binlog omitted its changes",
             Self::BinlogGap => "a gap in the binlog",
             Self::UnmatchedSavepoint => "a rollback to a savepoint that is not in the binlog",
             Self::ErrantTransaction => "an errant transaction of the new source host",
             Self::Upgrade | Self::ChangedRules => "an upgrade",
+            Self::Statement => "a statement that changed rows without row events",
+            Self::Settings => "a change of its settings",
         }
     }
 
     /// Whether differences are repaired without a command.
     pub(crate) const fn allows_repair(self) -> bool {
         !matches!(self, Self::UnvalidatedExchange | Self::ChangedRules)
+    }
+
+    /// Whether the application's ordinary work may raise it all the time.
+    pub(crate) const fn recurs(self) -> bool {
+        matches!(self, Self::Cascades | Self::UnseenWrites)
+    }
+
+    /// Whether it is raised for upsert targets only, although their differences would be those of histories too.
+    pub(crate) const fn extends_to_histories(self) -> bool {
+        matches!(self, Self::Migration | Self::DerivedValues)
     }
 
     pub(crate) const fn is_found_at_start(self) -> bool {

@@ -35,7 +35,6 @@ impl TableNotes {
             self.keeps_rows.then(|| {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
             }),
-            self.history_lacks_rows.then(|| "its histories lack rows that EXCHANGE PARTITION added".to_owned()),
             self.has_late_key.then(|| format!("it has a key now, but its target stays a history: `millstream resync -c FILE --rebuild {}` makes it an \
                      upsert target, and keeps the history as a separate table", argument(name))),
             self.could_be_mirror.then(|| {

@@ -9,7 +9,6 @@ use super::comparison::Comparison;
 use super::drops::DroppedRows;
 use super::missing::MissingValues;
 use crate::checkpoint::Marker;
-use crate::checkpoint::history_faults::HistoryFaults;
 use crate::checkpoint::is_default;
 use crate::checkpoint::resume::Stop;
 use crate::delivery::TargetNo;
@@ -59,8 +58,6 @@ pub(crate) struct TargetNotes {
     pub(crate) gap: Option<TargetGap>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) comparison: Comparison,
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) history_faults: HistoryFaults,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) missing: MissingValues,
     /// The next sequence number when the pipeline last emptied an upsert target. A feed has its own target number.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use millstream_wire::SslMode;
+use millstream_wire::{ConnectOptions, SslMode};
 
 use crate::cli::binlog::{
     Error, Filter, Format, GtidFilter, Input, Live, LiveStart, Offset, Options, TableFilter, TypeFilter, When,
@@ -24,6 +24,9 @@ pub(crate) struct BinlogArgs {
     /// Print statistics at the end: events by type, rows by table, bytes, speed and skipped events
     #[arg(long)]
     pub(crate) stats: bool,
+    /// Show the literals of statements that annotate rows. They can contain an application's passwords
+    #[arg(long)]
+    pub(crate) show_values: bool,
     /// Show only these tables' rows and statements. Use db.table with * and ?, or !db.table to exclude
     #[arg(short, long = "table", value_name = "PATTERN", value_delimiter = ',', help_heading = "Filters")]
     pub(crate) tables: Vec<String>,
@@ -32,7 +35,7 @@ pub(crate) struct BinlogArgs {
     #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', help_heading = "Filters")]
     pub(crate) types: Vec<String>,
     /// Show only transactions committed at or after this time: 2026-11-30T12:00:00Z (UTC if it has no offset), or Unix
-    /// seconds
+    /// seconds. MariaDB and MySQL 5 log only when the committing statement began
     #[arg(long, value_name = "TIME", help_heading = "Filters")]
     pub(crate) start_time: Option<When>,
     /// Show only transactions committed before this time
@@ -59,6 +62,12 @@ pub(crate) struct BinlogArgs {
     /// Keep waiting for new events until interrupted
     #[arg(short, long, help_heading = "Servers")]
     pub(crate) follow: bool,
+    /// Take the column names for files from this server, which must still have the files
+    #[arg(long, value_name = "URL", help_heading = "Servers")]
+    pub(crate) names_from: Option<String>,
+    /// With --names-from, use the server's names without reading its binlog for a later ALTER TABLE
+    #[arg(long, requires = "names_from", help_heading = "Servers")]
+    pub(crate) trust_names: bool,
     /// Read the password from the first line of this file
     #[arg(long, value_name = "FILE", help_heading = "Servers")]
     pub(crate) password_file: Option<PathBuf>,
@@ -100,10 +109,21 @@ impl BinlogArgs {
     pub(crate) fn options(&self) -> Result<Options, Error> {
         let tables = (!self.tables.is_empty()).then(|| TableFilter::parse(&self.tables)).transpose();
         let types = (!self.types.is_empty()).then(|| TypeFilter::parse(&self.types)).transpose();
+        if self.format.direction().is_some() && (self.follow || self.stats) {
+            return Err(Error::Usage("--format sql and undo cannot be combined with --follow or --stats".to_owned()));
+        }
+
         let live = self.live()?;
+        let catalog = match (&live, &self.names_from) {
+            (Some(live), _) => Some(live.connect.clone()),
+            (None, url) => url.as_deref().map(|url| self.server(url)).transpose()?.map(|(connect, _)| connect),
+        };
         Ok(Options {
             inputs: if live.is_some() { Vec::new() } else { Input::expand(&self.sources)? },
             live,
+            catalog,
+            trusts_names: self.trust_names,
+            shows_values: self.show_values,
             filter: Filter {
                 tables: tables.map_err(|e| Error::Usage(format!("--table: {e}")))?,
                 start_time: self.start_time,
@@ -123,7 +143,8 @@ impl BinlogArgs {
     fn live(&self) -> Result<Option<Live>, Error> {
         let usage = |text: &str| Err(Error::Usage(text.to_owned()));
         let Some(url) = self.sources.iter().find_map(|s| s.to_str().filter(|s| SourceUrl::is_one(s))) else {
-            let asked = self.from.is_some() || self.from_gtid.is_some() || self.follow || self.password_file.is_some();
+            let has_unused_password = self.password_file.is_some() && self.names_from.is_none();
+            let asked = self.from.is_some() || self.from_gtid.is_some() || self.follow || has_unused_password;
             return if asked {
                 usage(
                     "--from, --from-gtid, --follow and --password-file need a server as the source: \
@@ -133,8 +154,10 @@ impl BinlogArgs {
                 Ok(None)
             };
         };
-        if self.sources.len() > 1 {
-            return usage("a server cannot be combined with other sources");
+        if self.sources.len() > 1 || self.names_from.is_some() {
+            return usage(
+                "a server cannot be combined with other sources. To name the columns of files, use --names-from",
+            );
         }
         if self.start_pos.is_some() {
             return usage("--start-pos is only for files. For a server, use --from FILE:OFFSET");
@@ -153,10 +176,18 @@ impl BinlogArgs {
                  or --from-gtid SET, or add --follow to wait for new events",
             );
         }
+
+        let (connect, at) = self.server(url)?;
+        let server_id = self.server_id.unwrap_or_else(|| fastrand::u32(1 << 31..));
+        Ok(Some(Live { connect, at, start, follow: self.follow, server_id }))
+    }
+
+    /// How to connect to a server, and its address for messages.
+    fn server(&self, url: &str) -> Result<(ConnectOptions, String), Error> {
         let mut url = SourceUrl::parse(url, &|name| std::env::var(name).ok()).map_err(Error::Usage)?;
         if let Some(file) = &self.password_file {
             if url.password.is_some() {
-                return usage("the password is given twice: in the URL and by --password-file");
+                return Err(Error::Usage("the password is given twice: in the URL and by --password-file".to_owned()));
             }
             let text = std::fs::read_to_string(file)
                 .map_err(|source| Error::Open { file: file.to_string_lossy().into_owned(), source })?;
@@ -174,7 +205,6 @@ impl BinlogArgs {
         if let Some(ca) = &self.ssl_ca {
             connect = connect.ssl_ca(ca);
         }
-        let server_id = self.server_id.unwrap_or_else(|| fastrand::u32(1 << 31..));
-        Ok(Some(Live { connect, at: url.at.to_string(), start, follow: self.follow, server_id }))
+        Ok((connect, url.at.to_string()))
     }
 }

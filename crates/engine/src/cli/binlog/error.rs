@@ -4,6 +4,8 @@ use std::io;
 
 use millstream_binlog::EventType;
 
+use crate::cli::binlog::text::Escaped;
+
 /// Why a binlog could not be read to its end.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -57,6 +59,20 @@ pub(crate) enum Error {
         /// The underlying error.
         source: millstream_wire::Error,
     },
+    /// The dumps stop before the end of the binlog.
+    #[error("{at}: the binlog was not read to its end")]
+    Short {
+        /// The server's address, without credentials.
+        at: String,
+        /// The underlying error.
+        source: millstream_binlog::Error,
+    },
+    /// SQL for the selected changes would not be exact. The text says why.
+    #[error("no SQL was printed: {}", Escaped(.0.as_bytes()))]
+    Inexact(String),
+    /// The statements cannot be stored until all are known.
+    #[error("cannot use a temporary file in {}; set TMPDIR to a directory with room for the output", std::env::temp_dir().display())]
+    Spool(#[source] io::Error),
     /// The output cannot be written.
     #[error("cannot write the output")]
     Output(#[from] io::Error),

@@ -5,11 +5,14 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use millstream_binlog::reader::Table;
 use millstream_binlog::{BinlogFile, DecoderOptions};
+use tokio::runtime::Runtime;
 
+use crate::cli::binlog::catalog::{Catalog, Need};
 use crate::cli::binlog::error::Error;
 use crate::cli::binlog::filter::Offset;
-use crate::cli::binlog::stats::add;
+use crate::cli::binlog::stats::{Summary, add};
 use crate::cli::binlog::walk::{Flow, MAX_EVENT, Walk};
 use crate::cli::binlog::{Options, Place};
 
@@ -103,7 +106,12 @@ fn applies(offset: Option<&Offset>, input: &Input, is_default: bool) -> Option<u
     meant.then_some(offset.pos)
 }
 
-pub(crate) fn read<W: Write>(options: &Options, walk: &mut Walk<'_, W>) -> Result<(), Error> {
+pub(crate) fn read<W: Write>(
+    options: &Options,
+    walk: &mut Walk<'_, W>,
+    runtime: &Runtime,
+    mut catalog: Option<&mut Catalog<'_>>,
+) -> Result<(), Error> {
     for offset in [&options.start_pos, &options.stop_pos].into_iter().flatten() {
         if !options.inputs.iter().any(|input| applies(Some(offset), input, offset.file.is_none()).is_some()) {
             let file = offset.file.as_deref().unwrap_or_default();
@@ -123,10 +131,10 @@ pub(crate) fn read<W: Write>(options: &Options, walk: &mut Walk<'_, W>) -> Resul
         let stop = if i == last { options.stop_pos.as_ref().map(|o| o.pos) } else { None };
         let name = input.name();
         let next = match input {
-            Input::Stdin => file(io::stdin().lock(), &name, start, stop, walk)?,
+            Input::Stdin => file(io::stdin().lock(), &name, (start, stop), walk, runtime, catalog.as_deref_mut())?,
             Input::File(path) => {
                 let opened = File::open(path).map_err(|source| Error::Open { file: name.clone(), source })?;
-                file(opened, &name, start, stop, walk)?
+                file(opened, &name, (start, stop), walk, runtime, catalog.as_deref_mut())?
             }
         };
         if let (Some(next), Some(Input::File(following)), true) =
@@ -134,7 +142,11 @@ pub(crate) fn read<W: Write>(options: &Options, walk: &mut Walk<'_, W>) -> Resul
             && following.file_name().and_then(OsStr::to_str).is_some_and(|name| name != next)
         {
             let following = following.to_string_lossy();
-            walk.summary.notes.push(format!("{name} continues in {next}, but the next file read was {following}"));
+            let gap = format!("{name} continues in {next}, but the next file read was {following}");
+            if walk.script.is_some() {
+                return Err(Error::Inexact(gap));
+            }
+            walk.summary.notes.push(gap);
         }
     }
     Ok(())
@@ -144,13 +156,16 @@ pub(crate) fn read<W: Write>(options: &Options, walk: &mut Walk<'_, W>) -> Resul
 fn file<W: Write>(
     input: impl Read,
     name: &str,
-    start: Option<u64>,
-    stop: Option<u64>,
+    (start, stop): (Option<u64>, Option<u64>),
     walk: &mut Walk<'_, W>,
+    runtime: &Runtime,
+    mut catalog: Option<&mut Catalog<'_>>,
 ) -> Result<Option<String>, Error> {
     let failed = |offset, event, source| Error::Event { file: name.to_owned(), offset, event, inner: false, source };
     let mut file = BinlogFile::new(input, MAX_EVENT).map_err(|e| failed(0, None, e))?;
-    let mut reader = walk.begin(DecoderOptions::default());
+    let own_name = name.rsplit('/').next().unwrap_or(name);
+    let first = file.offset();
+    let mut reader = walk.begin(own_name, DecoderOptions::default());
     add(&mut walk.summary.read.bytes, file.offset());
     loop {
         let offset = file.offset();
@@ -167,7 +182,19 @@ fn file<W: Write>(
             )));
         }
         let place = Place { file: name, offset, end, bytes, inner: false };
-        if walk.raw(&mut reader, raw.bytes, place, is_shown, &mut |_, _| Flow::Next)? == Flow::Stop {
+        if let Some(catalog) = &mut catalog
+            && offset == first
+        {
+            catalog.begin_file(own_name, raw.bytes);
+        }
+
+        let mut look_up = |table: &mut Table, need: Need, summary: &mut Summary| {
+            if let Some(catalog) = catalog.as_mut().filter(|catalog| catalog.is_due(table, need)) {
+                runtime.block_on(Box::pin(catalog.describe(table, summary)));
+            }
+            Flow::Next
+        };
+        if walk.raw(&mut reader, raw.bytes, place, is_shown, &mut look_up)? == Flow::Stop {
             break;
         }
     }

@@ -10,7 +10,6 @@ use millstream_binlog::{ColumnType, Row, RowChange, TableSchema};
 
 use crate::cli::binlog::Place;
 use crate::cli::binlog::readings::{Cell, Reading};
-use crate::schema::secret::without_passwords;
 
 /// Appends `text` quoted and escaped.
 fn string(text: &str, out: &mut Vec<u8>) {
@@ -143,7 +142,7 @@ pub(crate) fn event(event: &Event<'_>, place: Place<'_>, gtid: Option<&str>, out
             o.raw("thread_id", query.thread_id);
             o.raw("exec_time", query.exec_time);
         }
-        EventBody::RowsQuery(sql) => o.text("sql", &without_passwords(sql)),
+        EventBody::RowsQuery(sql) => o.text("sql", sql),
         EventBody::Xid(xid) => o.text("xid", xid.to_string().as_bytes()),
         EventBody::XaPrepare(xa) => {
             o.text("xid", xa.to_string().as_bytes());

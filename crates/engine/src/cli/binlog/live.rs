@@ -1,21 +1,26 @@
 //! Reads the binlog from a running server.
 
 use std::io::Write;
+use std::time::Duration;
 
 use millstream_binlog::event::{Checksum, Event, EventBody};
-use millstream_binlog::reader::Table;
+use millstream_binlog::reader::{BoundedDump, DumpEnd, Table};
 use millstream_binlog::{
     BinlogReader, DecoderOptions, EventDecoder, EventType, GtidSet, MariaGtidPos, Position, PositionTracker,
 };
 use millstream_wire::statements::{Ask, statement};
-use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, DumpStart};
+use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, Connection, DumpStart};
+use tokio::runtime::Runtime;
 
-use crate::cli::binlog::catalog::Catalog;
+use crate::cli::binlog::catalog::{Catalog, Need};
 use crate::cli::binlog::error::Error;
 use crate::cli::binlog::stats::Summary;
 use crate::cli::binlog::waiter::Waiter;
 use crate::cli::binlog::walk::{Flow, LookUp, Walk};
 use crate::cli::binlog::{Options, Place};
+
+/// A dump ends before a commit that is not yet durable.
+const BETWEEN_DUMPS: Duration = Duration::from_millis(50);
 
 /// A server to read the binlog from.
 #[derive(Clone, Debug)]
@@ -68,39 +73,59 @@ impl core::str::FromStr for LiveStart {
     }
 }
 
-pub(crate) fn read<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_, W>) -> Result<(), Error> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let _context = runtime.enter();
-    let mut waiter = Waiter::new(&runtime)?;
-    // Until the stream is open, a signal needs no cleanup.
-    let Some(mut stream) = waiter.wait(Box::pin(open(live))).transpose()? else { return Ok(()) };
+pub(crate) fn read<W: Write>(
+    live: &Live,
+    options: &Options,
+    walk: &mut Walk<'_, W>,
+    runtime: &Runtime,
+    catalog: &mut Catalog<'_>,
+) -> Result<(), Error> {
+    // A part of the binlog must not become a script.
+    let mut waiter = if walk.script.is_some() { Waiter::without_signals(runtime) } else { Waiter::new(runtime)? };
+    let Some((connection, start, end)) = waiter.wait(Box::pin(prepare(live))).transpose()? else { return Ok(()) };
+    let mut connection = Some(connection);
 
     let mut reader = Reader::new(options, walk);
-    let mut catalog = Catalog::new(&live.connect);
+    let mut bounded = BoundedDump::new(start, end);
+    let short = |source| Error::Short { at: live.at.clone(), source };
     let failed = |source| Error::Server { at: live.at.clone(), doing: "error while reading the binlog", source };
-    loop {
-        let mut next = stream.try_next().map_err(failed)?;
-        if next.is_none() {
-            // Flush before blocking, so that the user sees all events so far.
-            walk.flush()?;
-            next = waiter.wait(stream.next()).transpose().map_err(failed)?.flatten();
-        }
-        let Some(raw) = next else { return Ok(()) };
+    while let Some(start) = bounded.next_dump().map_err(short)? {
+        // Until the stream is open, a signal needs no cleanup.
+        let opened = waiter.wait(Box::pin(open(live, connection.take(), start)));
+        let Some(mut stream) = opened.transpose()? else { return Ok(()) };
 
-        let mut look_up = |table: &mut Table, summary: &mut Summary| {
-            let is_interrupted =
-                table.needs_catalog() && waiter.wait(Box::pin(catalog.describe(table, summary))).is_none();
-            if is_interrupted { Flow::Stop } else { Flow::Next }
-        };
-        if reader.event(&raw, walk, &mut look_up)? == Flow::Stop {
-            return Ok(());
+        loop {
+            let mut next = stream.try_next().map_err(failed)?;
+            if next.is_none() {
+                // Flush before blocking, so that the user sees all events so far.
+                walk.flush()?;
+                let Some(awaited) = waiter.wait(stream.next()) else { return Ok(()) };
+                next = awaited.map_err(failed)?;
+            }
+            let Some(raw) = next else { break };
+
+            let mut look_up = |table: &mut Table, need: Need, summary: &mut Summary| {
+                let is_interrupted =
+                    catalog.is_due(table, need) && waiter.wait(Box::pin(catalog.describe(table, summary))).is_none();
+                if is_interrupted { Flow::Stop } else { Flow::Next }
+            };
+            if bounded.is_new(&raw) && reader.event(&raw, walk, &mut look_up)? == Flow::Stop {
+                return Ok(());
+            }
         }
     }
+    Ok(())
 }
 
-async fn open(live: &Live) -> Result<BinlogStream, Error> {
+async fn connect(live: &Live) -> Result<Connection, Error> {
+    let failed = |source| Error::Server { at: live.at.clone(), doing: "cannot connect", source };
+    crate::connect::connect(&live.connect).await.map_err(failed)
+}
+
+/// Connects, and finds where to start and where the binlog ends.
+async fn prepare(live: &Live) -> Result<(Connection, DumpStart, DumpEnd), Error> {
     let failed = |doing: &'static str| move |source| Error::Server { at: live.at.clone(), doing, source };
-    let mut connection = crate::connect::connect(&live.connect).await.map_err(failed("cannot connect"))?;
+    let mut connection = connect(live).await?;
     let version = connection.version();
     let start = match &live.start {
         LiveStart::Earliest => DumpStart::Position { file: String::new(), position: 4 },
@@ -126,12 +151,38 @@ async fn open(live: &Live) -> Result<BinlogStream, Error> {
             }
         }
     };
+
+    let end = match connection.binlog_position().await {
+        Ok(position) => DumpEnd::Position(position.into()),
+        Err(_) => {
+            let now =
+                connection.query_all("SELECT UNIX_TIMESTAMP()").await.map_err(failed("cannot read the binlog"))?;
+            DumpEnd::Time(now.scalar().and_then(|now| now.parse().ok()).unwrap_or(u32::MAX))
+        }
+    };
+    Ok((connection, start, end))
+}
+
+/// Opens the first dump on its connection, or a further one.
+async fn open(live: &Live, first: Option<Connection>, start: DumpStart) -> Result<BinlogStream, Error> {
+    let connection = match first {
+        Some(connection) => connection,
+        None => {
+            tokio::time::sleep(BETWEEN_DUMPS).await;
+            connect(live).await?
+        }
+    };
+
     let mut dump = BinlogDump::with_random_id(start);
     dump.server_id = live.server_id;
     dump.non_blocking = !live.follow;
     dump.register = false;
     dump.annotate_rows = true;
-    connection.dump(dump).await.map_err(failed("cannot read the binlog"))
+    connection.dump(dump).await.map_err(|source| Error::Server {
+        at: live.at.clone(),
+        doing: "cannot read the binlog",
+        source,
+    })
 }
 
 /// Tracks the stream's binlog position.
@@ -148,7 +199,7 @@ impl Reader {
         let checksum = DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() };
         let stop = options.stop_pos.as_ref();
         Self {
-            events: walk.begin(checksum),
+            events: walk.begin("", checksum),
             decoder: EventDecoder::new(checksum),
             tracker: PositionTracker::new(Position::new("", 4)),
             stop: stop.and_then(|stop| Some(Position::new(stop.file.as_deref()?, stop.pos))),

@@ -41,6 +41,15 @@ pub(crate) fn concerns(query: &Query<'_>, classified: &Classified, tables: &Tabl
     })
 }
 
+/// Whether the statement is DDL for tables that are not selected, as a copy of a selected one is.
+pub(crate) fn changes_only_others(query: &Query<'_>, tables: &TableFilter) -> bool {
+    let is_of_others = |change: &TableChange| {
+        !matches!(change, TableChange::DropDatabase(_))
+            && change.tables().all(|name| !tables.names(&name.database, &name.table))
+    };
+    query.table_changes().is_some_and(|changes| !changes.is_empty() && changes.iter().all(is_of_others))
+}
+
 /// An identifier or keyword.
 struct Mention {
     qualifier: Option<String>,

@@ -15,6 +15,7 @@ mod live;
 mod mentions;
 mod readings;
 mod role;
+mod script;
 mod stats;
 mod text;
 mod waiter;
@@ -25,6 +26,7 @@ use std::io::{self, Write};
 use std::time::Instant;
 
 use millstream_binlog::EventType;
+use millstream_wire::ConnectOptions;
 
 pub(crate) use args::BinlogArgs;
 pub(crate) use error::Error;
@@ -35,6 +37,8 @@ pub(crate) use stats::Summary;
 pub(crate) use when::When;
 
 use crate::cli::{FAILED, Failure, REFUSED, ignore_closed};
+use catalog::Catalog;
+use script::{Direction, Script};
 use walk::Walk;
 
 /// The output format.
@@ -45,8 +49,22 @@ pub(crate) enum Format {
     Text,
     /// One JSON object per line, for each row change and each other event.
     Json,
+    /// SQL that makes the committed row changes again.
+    Sql,
+    /// SQL that reverses them.
+    Undo,
     /// Read every event, but do not print it.
     None,
+}
+
+impl Format {
+    const fn direction(self) -> Option<Direction> {
+        match self {
+            Self::Sql => Some(Direction::Replay),
+            Self::Undo => Some(Direction::Undo),
+            Self::Text | Self::Json | Self::None => None,
+        }
+    }
 }
 
 /// What to read, and which events to show.
@@ -56,6 +74,12 @@ pub(crate) struct Options {
     pub(crate) inputs: Vec<Input>,
     /// A server to read from instead of `inputs`.
     pub(crate) live: Option<Live>,
+    /// The server that describes the tables: that of `live`, or that of `--names-from`.
+    pub(crate) catalog: Option<ConnectOptions>,
+    /// Whether its tables are as in the binlog, without proof.
+    pub(crate) trusts_names: bool,
+    /// Whether statements that annotate rows keep their literals.
+    pub(crate) shows_values: bool,
     /// Selects the events to show.
     pub(crate) filter: Filter,
     /// The output format.
@@ -119,11 +143,8 @@ pub(super) fn binlog(args: &BinlogArgs) -> Result<(), Failure> {
 fn run(options: &Options, out: &mut impl Write) -> (Summary, Result<(), Error>) {
     #[allow(clippy::disallowed_methods, reason = "the speed of reading is what the statistics show")]
     let start = Instant::now();
-    let mut walk = Walk::new(&options.filter, options.format, options.live.is_some(), out);
-    let mut result = match &options.live {
-        Some(live) => live::read(live, options, &mut walk),
-        None => files::read(options, &mut walk),
-    };
+    let mut walk = Walk::new(options, out);
+    let mut result = read(options, &mut walk);
     let mut summary = walk.summary;
     summary.elapsed = start.elapsed();
     if !result.as_ref().is_err_and(|e| e.is_broken_pipe() || e.is_usage()) {
@@ -132,6 +153,25 @@ fn run(options: &Options, out: &mut impl Write) -> (Summary, Result<(), Error>) 
         result = result.and_then(|()| Ok(written?));
     }
     (summary, result)
+}
+
+fn read<W: Write>(options: &Options, walk: &mut Walk<'_, W>) -> Result<(), Error> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let _context = runtime.enter();
+    let mut catalog = options.catalog.as_ref().map(|server| Catalog::new(server, options.trusts_names));
+    let script = options.format.direction().map(|direction| Script::new(direction, catalog.is_some()));
+    walk.script = script.transpose()?;
+
+    match options.live.as_ref().zip(catalog.as_mut()) {
+        Some((live, catalog)) => live::read(live, options, walk, &runtime, catalog)?,
+        None => files::read(options, walk, &runtime, catalog.as_mut())?,
+    }
+
+    let Some(script) = walk.script.take() else { return Ok(()) };
+    if let Some(server) = &options.catalog {
+        runtime.block_on(Box::pin(script.check(server)))?;
+    }
+    script.print(walk.out, &mut walk.summary.notes)
 }
 
 #[cfg(test)]

@@ -40,6 +40,7 @@ impl<'a> Cell<'a> {
         if matches!(self.value, ColumnValue::Set(_)) { TextForm::WideNumber } else { TextForm::Number }
     }
 
+    #[inline]
     pub(crate) fn other_reading(self) -> Option<Reading<'a>> {
         match (self.value, self.missing) {
             (ColumnValue::Int(signed @ ..0), Some(Missing::Signedness)) => {
@@ -57,7 +58,9 @@ impl<'a> Cell<'a> {
                 let is_text = |bytes: &Cow<'_, [u8]>| unprintable(bytes) <= bytes.len() / 3;
                 self.bytes().filter(is_text).map(Reading::Text)
             }
-            (_, None) if !matches!(self.column.ty, ColumnType::Binary { .. }) => {
+            (ColumnValue::Bytes(_) | ColumnValue::Compressed { .. }, None)
+                if !matches!(self.column.ty, ColumnType::Binary { .. }) =>
+            {
                 self.bytes().filter(|bytes| !bytes.is_empty() && unprintable(bytes) == 0).map(Reading::Binary)
             }
             _ => None,
@@ -74,6 +77,16 @@ impl<'a> Cell<'a> {
             }
             _ => None,
         }
+    }
+}
+
+/// Unlike `==`, it tells the two zeros of a floating-point type apart.
+#[inline]
+pub(crate) fn is_identical(one: ColumnValue<'_>, other: ColumnValue<'_>) -> bool {
+    match (one, other) {
+        (ColumnValue::Float(one), ColumnValue::Float(other)) => one.to_bits() == other.to_bits(),
+        (ColumnValue::Double(one), ColumnValue::Double(other)) => one.to_bits() == other.to_bits(),
+        _ => one == other,
     }
 }
 

@@ -5,7 +5,6 @@ use millstream_binlog::{Item, Outcome};
 
 use crate::cli::binlog::filter::TableFilter;
 use crate::cli::binlog::mentions::concerns;
-use crate::cli::binlog::when::When;
 use crate::schema::ddl::{self, Classified};
 
 /// The role of an event in its transaction.
@@ -24,14 +23,6 @@ pub(crate) enum Role {
     Statement(bool),
     /// XA END, SAVEPOINT, and the end of the transaction.
     Control,
-}
-
-/// Returns the transaction's commit time if its first event records one, and otherwise the event header's timestamp.
-pub(crate) fn transaction_time(event: &Event<'_>) -> When {
-    match &event.body {
-        EventBody::Gtid(gtid) if gtid.immediate_commit_micros > 0 => When(gtid.immediate_commit_micros),
-        _ => When::from_seconds(event.header.timestamp),
-    }
 }
 
 /// Returns the role of an event, given its item.

@@ -137,7 +137,7 @@ impl Summary {
     pub(crate) fn write_to(&self, format: Format, out: &mut impl Write) -> io::Result<()> {
         match format {
             Format::Json => self.json(out),
-            Format::Text | Format::None => self.text(out),
+            Format::Text | Format::Sql | Format::Undo | Format::None => self.text(out),
         }
     }
 

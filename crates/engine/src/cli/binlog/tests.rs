@@ -132,8 +132,8 @@ fn values_without_metadata_show_both_readings() {
         |format| output_for(&[query("BEGIN"), (19, map.to_vec()), (23, row.clone())], Filter::default(), format);
 
     let text = shown(Format::Text);
-    let expected = "\t+ @1=-2 (254), @2=-1 (16777215), @3=-1 (18446744073709551615), @4=5, @5='it''s', @6='K\\xf6ln', \
-        @7=0x00ff61, @8=''\n";
+    let expected = "\t+ @1=-2 (254), @2=-1 (16777215), @3=-1 (18446744073709551615), @4=5, @5='it''s', @6=0x4bf66c6e \
+        /* K\u{fffd}ln */, @7=0x00ff61, @8=''\n";
     assert!(text.ends_with(expected) && text.contains("\tthread 77, 0 s, [s] BEGIN\n"), "{text}");
 
     let json = shown(Format::Json);

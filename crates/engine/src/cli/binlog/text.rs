@@ -4,14 +4,15 @@ use std::fmt;
 use std::io::Write;
 
 use millstream_binlog::event::{Checksum, Event, EventBody, MariaGtidEvent, TwoPhaseAlter};
+use millstream_binlog::internal::{is_hidden, push_short, write_quoted};
 use millstream_binlog::reader::Table;
+use millstream_binlog::sql::{quote_name, quote_text};
 use millstream_binlog::value::TextForm;
-use millstream_binlog::{Row, RowChange, TableSchema};
+use millstream_binlog::{ColumnType, ColumnValue, Row, RowChange, TableSchema};
 
 use crate::cli::binlog::Place;
-use crate::cli::binlog::readings::{Cell, Reading};
+use crate::cli::binlog::readings::{Cell, Reading, is_identical};
 use crate::cli::binlog::when::When;
-use crate::schema::secret::without_passwords;
 
 /// Bytes as text on one line: invalid UTF-8 replaced, control characters escaped.
 pub(crate) struct Escaped<'a>(pub(crate) &'a [u8]);
@@ -19,14 +20,11 @@ pub(crate) struct Escaped<'a>(pub(crate) &'a [u8]);
 impl fmt::Display for Escaped<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for chunk in self.0.utf8_chunks() {
-            for c in chunk.valid().chars() {
-                // Bidirectional and other format characters could disguise text as well.
-                if c.is_control()
-                    || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-                {
-                    write!(f, "{}", c.escape_default())?;
-                } else {
-                    fmt::Write::write_char(f, c)?;
+            for part in chunk.valid().split_inclusive(is_hidden) {
+                let mut chars = part.chars();
+                match chars.next_back() {
+                    Some(last) if is_hidden(last) => write!(f, "{}{}", chars.as_str(), last.escape_default())?,
+                    _ => f.write_str(part)?,
                 }
             }
             if !chunk.invalid().is_empty() {
@@ -106,7 +104,7 @@ fn details(body: &EventBody<'_>, rows: Option<(&TableSchema, u64)>, out: &mut Ve
             }
         }
         EventBody::RowsQuery(sql) => {
-            put!(out, "\t{}", Escaped(&without_passwords(sql)));
+            put!(out, "\t{}", Escaped(sql));
         }
         EventBody::Xid(xid) => {
             put!(out, "\t{xid}");
@@ -212,11 +210,11 @@ fn maria_gtid(event: &MariaGtidEvent<'_>, out: &mut Vec<u8>) {
     }
 }
 
+const ARROW: &[u8] = b" -> ";
+
 /// Row changes: `+ column=value, …` for an insert, `-` for a delete, `~` with `old -> new` for an update.
 #[derive(Debug, Default)]
 pub(crate) struct RowLines {
-    old: Vec<u8>,
-    new: Vec<u8>,
     scratch: Vec<u8>,
 }
 
@@ -241,7 +239,7 @@ impl RowLines {
         let mut between: &[u8] = b"";
         for (i, value) in row.values() {
             let Some(column) = row.schema().columns.get(i) else { continue };
-            out.extend_from_slice(between);
+            push_short(out, between);
             between = b", ";
             name(&column.name, out);
             out.push(b'=');
@@ -262,28 +260,28 @@ impl RowLines {
             if was.is_none() && is.is_none() {
                 continue;
             }
-            out.extend_from_slice(between);
+            push_short(out, between);
             between = b", ";
             name(&column.name, out);
             out.push(b'=');
-            let mut old_text = std::mem::take(&mut self.old);
-            let mut new_text = std::mem::take(&mut self.new);
-            old_text.clear();
-            new_text.clear();
-            let missing = table.missing(i);
-            if let Some(value) = was {
-                self.value(Cell { column, missing, value }, invalid, &mut old_text);
+
+            let cell = |value| Cell { column, missing: table.missing(i), value };
+            let start = out.len();
+            let invalid_before = *invalid;
+            match was {
+                Some(value) => self.value(cell(value), invalid, out),
+                None => out.push(b'?'),
             }
-            if let Some(value) = is {
-                self.value(Cell { column, missing, value }, invalid, &mut new_text);
+
+            let is_unchanged = was.zip(is).is_some_and(|(was, is)| is_identical(was, is)) && *invalid == invalid_before;
+            let (Some(value), false) = (is, is_unchanged) else { continue };
+
+            let old_end = out.len();
+            out.extend_from_slice(ARROW);
+            self.value(cell(value), invalid, out);
+            if out.get(start..old_end) == out.get(old_end.saturating_add(ARROW.len())..) {
+                out.truncate(old_end);
             }
-            out.extend_from_slice(&old_text);
-            if is.is_some() && (was.is_none() || old_text != new_text) {
-                out.extend_from_slice(if was.is_none() { b"? -> " } else { b" -> " });
-                out.extend_from_slice(&new_text);
-            }
-            self.old = old_text;
-            self.new = new_text;
         }
     }
 
@@ -293,56 +291,71 @@ impl RowLines {
             Some(Reading::Unsigned(unsigned)) => {
                 put!(out, "{} ({unsigned})", cell.value);
             }
-            Some(Reading::Text(text)) => quoted(&text, out),
-            Some(Reading::Binary(text)) => {
-                out.extend_from_slice(b"_binary");
-                quoted(&text, out);
-            }
+            Some(Reading::Text(text)) => quoted_bytes(b"", &text, out),
+            Some(Reading::Binary(text)) => quoted_bytes(b"_binary", &text, out),
             None => self.literal(cell, invalid, out),
         }
     }
 
     fn literal(&mut self, cell: Cell<'_>, invalid: &mut u64, out: &mut Vec<u8>) {
+        let start = out.len();
+        let is_labeled = matches!(cell.value, ColumnValue::Enum(_) | ColumnValue::Set(_));
+        let is_written = !is_labeled && cell.column.write_literal(cell.value, out).is_ok();
+        if is_written && out.get(start) != Some(&b'_') {
+            return;
+        }
+
         match cell.write_text(&mut self.scratch) {
-            TextForm::Null => out.extend_from_slice(b"NULL"),
-            TextForm::Number | TextForm::WideNumber => out.extend_from_slice(&self.scratch),
-            TextForm::Hex => {
-                out.extend_from_slice(b"0x");
-                out.extend_from_slice(&self.scratch);
-            }
             TextForm::Invalid(reason) => {
                 *invalid = invalid.saturating_add(1);
+                out.truncate(start);
                 put!(out, "invalid({}, 0x{})", Escaped(reason.as_bytes()), Escaped(&self.scratch));
             }
-            _ => quoted(&self.scratch, out),
+            _ if is_written => comment(&self.scratch, out),
+            TextForm::Text if !is_labeled || is_unique_label(cell, &self.scratch) => {
+                let text = String::from_utf8_lossy(&self.scratch);
+                if !write_quoted(&text, out) {
+                    out.extend_from_slice(quote_text(&text).as_bytes());
+                }
+            }
+            _ => {
+                put!(out, "{}", cell.value);
+            }
         }
     }
 }
 
-fn quoted(text: &[u8], out: &mut Vec<u8>) {
-    out.push(b'\'');
-    for (i, part) in text.split(|b| *b == b'\'').enumerate() {
-        if i > 0 {
-            out.extend_from_slice(b"''");
-        }
-        for (i, part) in part.split(|b| *b == b'\\').enumerate() {
-            if i > 0 {
-                out.extend_from_slice(b"\\\\");
-            }
-            for chunk in part.utf8_chunks() {
-                put!(out, "{}{}", Escaped(chunk.valid().as_bytes()), chunk.invalid().escape_ascii());
-            }
-        }
+/// Whether the text of an ENUM or SET tells its number. An empty label looks like no label.
+fn is_unique_label(cell: Cell<'_>, text: &[u8]) -> bool {
+    match &cell.column.ty {
+        ColumnType::Enum { labels, .. } => !text.is_empty() || cell.value != ColumnValue::Enum(0) && !labels.is_empty(),
+        ColumnType::Set { labels, .. } => !labels.iter().any(String::is_empty),
+        _ => true,
     }
-    out.push(b'\'');
+}
+
+/// Appends bytes that look like text.
+fn quoted_bytes(introducer: &[u8], bytes: &[u8], out: &mut Vec<u8>) {
+    let start = out.len();
+    out.extend_from_slice(introducer);
+    if !str::from_utf8(bytes).is_ok_and(|text| write_quoted(text, out)) {
+        out.truncate(start);
+        put!(out, "0x{}", hex::encode(bytes));
+        comment(bytes, out);
+    }
+}
+
+/// Appends the text of a hexadecimal literal, for the reader.
+fn comment(text: &[u8], out: &mut Vec<u8>) {
+    put!(out, " /* {} */", Escaped(text).to_string().replace("*/", "*\\/").replace("/*", "/\\*"));
 }
 
 /// Appends a name, in backticks if it would be ambiguous.
 fn name(name: &str, out: &mut Vec<u8>) {
-    if name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '$' | '@')) {
-        out.extend_from_slice(name.as_bytes());
+    if name.chars().all(|c| matches!(c, 'a'..='z' | '_' | '$' | '@') || c.is_alphanumeric()) {
+        push_short(out, name.as_bytes());
     } else {
-        put!(out, "`{}`", Escaped(name.replace('`', "``").as_bytes()));
+        put!(out, "{}", Escaped(quote_name(name).as_bytes()));
     }
 }
 
@@ -362,7 +375,8 @@ mod tests {
             f(&mut out);
             String::from_utf8(out).unwrap()
         };
-        assert_eq!(text(&|out| quoted(b"it's, b='1'\\\n", out)), "'it''s, b=''1''\\\\\\n'");
+        assert_eq!(text(&|out| quoted_bytes(b"", b"it's, b='1'\\\n", out)), "'it''s, b=''1''\\\\\\n'");
+        assert_eq!(text(&|out| quoted_bytes(b"", b"\xeb*/", out)), "0xeb2a2f /* \u{fffd}*\\/ */");
         assert_eq!(text(&|out| name("größe", out)), "größe");
         assert_eq!(text(&|out| name("a=1, `b", out)), "`a=1, ``b`");
     }

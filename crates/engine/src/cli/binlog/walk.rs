@@ -11,14 +11,18 @@ use millstream_binlog::event::{Checksum, Event, EventBody, RowsEvent};
 use millstream_binlog::reader::{Entry, ReaderOptions, Table, TableRows};
 use millstream_binlog::{AnyGtid, BinlogReader, DecoderOptions, EventType, Item, Position, Row, RowChange};
 
+use crate::cli::binlog::catalog::Need;
 use crate::cli::binlog::error::Error;
 use crate::cli::binlog::filter::Filter;
-use crate::cli::binlog::role::{Role, role, transaction_time};
+use crate::cli::binlog::mentions::changes_only_others;
+use crate::cli::binlog::role::{Role, role};
+use crate::cli::binlog::script::{Script, Seen};
 use crate::cli::binlog::stats::{Summary, add};
 use crate::cli::binlog::text::Escaped;
 use crate::cli::binlog::when::When;
-use crate::cli::binlog::{Format, Place, json, text};
+use crate::cli::binlog::{Format, Options, Place, json, text};
 use crate::schema::ddl::Captured as _;
+use crate::schema::secret::{without_literals, without_passwords};
 
 /// MySQL's maximum event size, in bytes.
 pub(crate) const MAX_EVENT: usize = 1 << 30;
@@ -33,7 +37,7 @@ pub(crate) enum Flow {
 }
 
 /// Supplies the facts that the binlog lacks about a table whose rows will be shown.
-pub(crate) type LookUp<'l> = &'l mut dyn FnMut(&mut Table, &mut Summary) -> Flow;
+pub(crate) type LookUp<'l> = &'l mut dyn FnMut(&mut Table, Need, &mut Summary) -> Flow;
 
 /// The transaction that is being read.
 struct Group {
@@ -64,7 +68,10 @@ enum To {
 pub(crate) struct Walk<'o, W> {
     filter: &'o Filter,
     format: Format,
-    out: &'o mut W,
+    shows_values: bool,
+    pub(crate) out: &'o mut W,
+    /// Takes the selected changes instead of `out`.
+    pub(crate) script: Option<Script>,
     pub(crate) summary: Summary,
     /// Whether the binlog is read from a server rather than from files.
     live: bool,
@@ -81,13 +88,15 @@ pub(crate) struct Walk<'o, W> {
 }
 
 impl<'o, W: Write> Walk<'o, W> {
-    pub(crate) fn new(filter: &'o Filter, format: Format, live: bool, out: &'o mut W) -> Self {
+    pub(crate) fn new(options: &'o Options, out: &'o mut W) -> Self {
         Self {
-            filter,
-            format,
+            filter: &options.filter,
+            format: options.format,
+            shows_values: options.shows_values,
             out,
+            script: None,
             summary: Summary::default(),
-            live,
+            live: options.live.is_some(),
             next_file: None,
             group: None,
             head: PendingOutput::default(),
@@ -100,14 +109,14 @@ impl<'o, W: Write> Walk<'o, W> {
     }
 
     /// Resets the state for a new file or stream, and returns the reader for it.
-    pub(crate) fn begin(&mut self, decoder: DecoderOptions) -> BinlogReader {
+    pub(crate) fn begin(&mut self, file: &str, decoder: DecoderOptions) -> BinlogReader {
         self.checksums = decoder.stream_checksum == Some(Checksum::Crc32);
         self.next_file = None;
         self.close();
         let mut options = ReaderOptions::default();
         options.decoder = decoder;
         options.allow_gaps = true;
-        BinlogReader::with_options(Position::new("", 4), options)
+        BinlogReader::with_options(Position::new(file, 4), options)
     }
 
     pub(crate) fn flush(&mut self) -> Result<(), Error> {
@@ -136,6 +145,8 @@ impl<'o, W: Write> Walk<'o, W> {
             let (item, event, inner) = match items.next_entry() {
                 Ok(Some(Entry { item, event: Some(event), is_inner, .. })) => (item, event, is_inner),
                 Ok(Some(_)) => {
+                    // The transaction was interrupted, or had no rows.
+                    self.script.as_mut().map_or(Ok(()), Script::roll_back)?;
                     self.close();
                     continue;
                 }
@@ -182,8 +193,8 @@ impl<'o, W: Write> Walk<'o, W> {
         look_up: LookUp<'_>,
     ) -> Result<Flow, Error> {
         let role = role(event, &item, self.filter.tables.as_ref(), self.group.is_some());
-        if let Item::Begin { gtid, .. } = item {
-            let time = transaction_time(event);
+        if let Item::Begin { gtid, commit_micros, .. } = item {
+            let time = When(commit_micros);
             self.open(gtid, time);
             if self.live && self.filter.stop_time.is_some_and(|stop| time >= stop) {
                 return Ok(Flow::Stop);
@@ -195,11 +206,26 @@ impl<'o, W: Write> Walk<'o, W> {
             && is_chosen
         {
             table.tag = table.tag.or_else(|| Some(self.tag(table)));
-            if table.tag != Some(FILTERED) && look_up(table, &mut self.summary) == Flow::Stop {
+            let need = self.script.as_ref().map_or(Need::Values, |script| script.need(table, is_shown));
+            if table.tag != Some(FILTERED) && look_up(table, need, &mut self.summary) == Flow::Stop {
                 return Ok(Flow::Stop);
             }
         }
-        if is_shown && is_chosen {
+
+        if let Some(script) = &mut self.script {
+            let is_wanted = match &item {
+                Item::Rows(rows) => {
+                    rows.table().tag != Some(FILTERED) && self.filter.event_type(event.header.event_type)
+                }
+                Item::Statement(query)
+                    if self.filter.tables.as_ref().is_some_and(|it| changes_only_others(query, it)) =>
+                {
+                    false
+                }
+                _ => role != Role::Statement(false),
+            };
+            script.take(item, Seen { place, is_selected: is_shown && is_chosen && is_wanted })?;
+        } else if is_shown && is_chosen {
             self.show(role, event, item, place)?;
         }
         if ends {
@@ -273,10 +299,23 @@ impl<'o, W: Write> Walk<'o, W> {
         let gtid = self.group.as_ref().and_then(|g| g.gtid.as_deref());
         let mut line = std::mem::take(&mut self.line);
         line.clear();
+
+        let annotation = match event.body {
+            EventBody::RowsQuery(_) if self.format == Format::None => None,
+            EventBody::RowsQuery(sql) if self.shows_values => Some(without_passwords(sql)),
+            EventBody::RowsQuery(sql) => Some(without_literals(sql).into()),
+            _ => None,
+        };
+        let mut event = *event;
+        if let Some(sql) = &annotation {
+            event.body = EventBody::RowsQuery(sql);
+        }
+        let event = &event;
+
         match self.format {
             Format::Text => text::event(event, place, gtid, None, &mut line),
             Format::Json => json::event(event, place, gtid, &mut line),
-            Format::None => {}
+            Format::Sql | Format::Undo | Format::None => {}
         }
         let ty = event.header.event_type;
         let held = match to {
@@ -372,12 +411,17 @@ impl<'o, W: Write> Walk<'o, W> {
                 text::event(event, place, gtid, Some((schema, count)), &mut line);
             }
             Format::Json => json = Some(json::RowLines::new(event, schema, place, gtid)),
-            Format::None => {}
+            Format::Sql | Format::Undo | Format::None => {}
         }
         let mut count = 0u64;
         let mut values = 0u64;
         let mut invalid = 0u64;
+        let is_printed = self.format != Format::None;
         let mut visit = |row: &Row<'_, '_>| {
+            if is_printed && row.is_full() {
+                values = values.wrapping_add(schema.columns.len() as u64);
+                return;
+            }
             for (_, value) in row.values() {
                 black_box(value);
                 values = values.wrapping_add(1);

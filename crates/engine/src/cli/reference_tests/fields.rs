@@ -13,7 +13,7 @@ use crate::name::QualifiedName;
 use crate::planner::prediction::{Action, Predictions};
 use crate::preflight::Refused;
 use crate::status::bottleneck::Resource;
-use crate::status::{Overview, Phase, Role};
+use crate::status::{Overview, Phase, Role, Side};
 use crate::verify::report::{Finding, Kind, Options, OtherRows, Outcome, Point, Stage, TargetReport};
 use crate::verify::state::Sweep;
 
@@ -98,6 +98,10 @@ fn status_samples() -> Vec<Value> {
         overviews.push(overview);
     }
 
+    let mut joined = (*full).clone();
+    joined.events.iter_mut().for_each(|event| event.other_tables.push(String::new()));
+    overviews.push(joined);
+
     overviews.iter().map(|overview| serde_json::from_str(&overview.json().unwrap()).unwrap()).collect()
 }
 
@@ -128,8 +132,10 @@ fn every_documented_field_of_status_exists() {
 #[test]
 fn every_documented_field_of_check_exists() {
     let page = page("commands.md");
-    let result = check::as_json(&Err(Refused::by("a problem".to_owned())));
-    assert_known(unknown_names(vec![&result], between(&page, "`--json` prints ", "Each target")), &[]);
+    let refusals = [Refused::by("a problem".to_owned()), Refused::by_outage(Side::Doris, "an outage".to_owned())];
+    let mut results = Vec::from(refusals.map(|refused| check::as_json(&Err(refused))));
+    results.push(check::invalid_file("a mistake"));
+    assert_known(unknown_names(results.iter().collect(), between(&page, "`--json` prints ", "Each target")), &[]);
 
     let mut targets = Vec::new();
     for action in [
@@ -204,7 +210,8 @@ fn every_documented_field_of_verify_exists() {
     let (targets, differences): (Vec<_>, Vec<_>) = lines.into_iter().partition(|line| line.get("result").is_some());
 
     let table = between(&page, "| Field of a target |", "\n\n");
-    assert_known(unknown_in_table(&targets, table), &["status --json", "null"]);
+    let fates = include_str!("../../verify/fate.rs").split('"').skip(1).step_by(2);
+    assert_known(unknown_in_table(&targets, table), &Vec::from_iter(fates.chain(["status --json", "null"])));
     let table = between(&page, "| Field of a difference |", "\n\n");
     assert_known(unknown_in_table(&differences, table), &["--show-values"]);
     assert_known(unknown_names(vec![&other_rows], between(&page, "a last line has ", "\n\n")), &[]);

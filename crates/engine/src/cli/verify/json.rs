@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 
+use crate::verify::fate;
 use crate::verify::report::{Finding, Point, Stage, TargetReport};
 use crate::verify::state::Sweep;
 
@@ -16,7 +17,8 @@ pub(in crate::cli) fn lines(sweep: &Sweep, show_values: bool) -> Vec<String> {
     lines
 }
 
-fn target(sweep: &Sweep, TargetReport { table, target, mode, outcome }: &TargetReport) -> Value {
+fn target(sweep: &Sweep, report: &TargetReport) -> Value {
+    let TargetReport { table, target, mode, outcome } = report;
     let (result, reason) = match &outcome.stage {
         Stage::Done if outcome.skipped.is_some() => ("skipped", outcome.skipped.as_ref()),
         Stage::Done => ("equal", None),
@@ -32,14 +34,15 @@ fn target(sweep: &Sweep, TargetReport { table, target, mode, outcome }: &TargetR
         "mode": mode,
         "result": if outcome.findings.is_empty() && !outcome.schema_differs { result } else { "different" },
         "reason": reason,
+        "fate": fate::of(sweep, report).map(|(fate, _)| fate),
         "schema_differs": outcome.schema_differs,
         "gap": outcome.gap,
         "sample_percent": sweep.options.sample.map(|share| f64::from(share) / 10_000.0),
         "rows": outcome.rows(),
         "cells": outcome.cells,
         "equal": outcome.tally.equal,
-        "differ": outcome.findings.len(),
-        "repaired": outcome.findings.iter().filter(|found| found.repaired).count(),
+        "differ": outcome.differing(),
+        "repaired": outcome.repaired(),
         "not_repaired": outcome.not_repaired,
         "recounted": outcome.tally.recounted,
         "bad_values": outcome.bad_values,

@@ -35,6 +35,7 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
 #[command(after_help = "Examples:
   millstream verify --sample 5% 'shop.order*'
   millstream verify --repair shop.orders
+  millstream verify --where id=7 shop.orders
 
 Exit codes: 0 equal, 1 not finished, 2 could not start, 3 different (even if repaired).")]
 pub(super) struct VerifyArgs {
@@ -47,6 +48,9 @@ pub(super) struct VerifyArgs {
     /// Compare only a random sample of each table, such as 5%
     #[arg(long, value_name = "PERCENT", value_parser = millionths)]
     sample: Option<u32>,
+    /// Compare only the rows with these values in key or partition columns, such as "id BETWEEN 100 AND 200"
+    #[arg(long = "where", value_name = "CONDITION", requires = "tables", conflicts_with_all = ["sample", "continuous"])]
+    condition: Option<String>,
     /// Repair the rows that differ by writing them to Doris again. The source is never changed
     #[arg(long)]
     repair: bool,
@@ -90,6 +94,8 @@ impl VerifyArgs {
             repair: self.repair,
             rows_per_second: self.rows_per_second.unwrap_or(if self.continuous { CONTINUOUS.0 } else { 0 }),
             every: self.continuous.then(|| self.every.unwrap_or(CONTINUOUS.1)),
+            condition: self.condition.clone(),
+            erase: None,
         }
     }
 
@@ -99,7 +105,7 @@ impl VerifyArgs {
 }
 
 /// Sends a request to the running process. Returns `None` if there is none.
-fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
+pub(super) fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
     let command = socket::Request::Verify { request: serde_json::to_value(request).map_err(|e| e.to_string())? };
     match control::ask(dir, &command)? {
         None => Ok(None),
@@ -113,7 +119,7 @@ fn is_standby(dir: &Path) -> bool {
 }
 
 /// Whether the pipeline has targets that can be verified.
-fn check_sink(pipeline: &Locator) -> Result<(), Failure> {
+pub(super) fn check_sink(pipeline: &Locator) -> Result<(), Failure> {
     if pipeline.is_doris { Ok(()) } else { Err(Failure::refused(NEEDS_DORIS.to_owned())) }
 }
 
@@ -158,17 +164,20 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
         _ => Err(Failure::refused(format!(
             "{}. Verification needs a running pipeline. To replicate and verify in one step, run `millstream run \
              --until current --verify -c FILE`",
-            if pipeline.is_missing_here() {
-                pipeline.no_state()
-            } else {
-                format!("the pipeline is not running (state directory {})", dir.display())
-            }
+            not_running(&pipeline, dir)
         ))),
     }
 }
 
+pub(super) fn not_running(pipeline: &Locator, dir: &Path) -> String {
+    if pipeline.is_missing_here() {
+        return pipeline.no_state();
+    }
+    format!("the pipeline is not running (state directory {})", dir.display())
+}
+
 /// Shows the progress of a verification pass until it ends. The error says why watching stopped early.
-async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
+pub(super) async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
     let listen = |kind| signal(kind).map_err(|e| format!("cannot install a signal handler: {e}"));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
@@ -182,11 +191,9 @@ async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
             }
             Ok(Some(Reply::Refused(reason))) => return Err(reason),
             Ok(Some(_)) => return Ok(()),
-            Ok(None) => return Err("the pipeline has stopped; verification resumes when it starts again".to_owned()),
+            Ok(None) => return Err("the pipeline has stopped; the work resumes when it starts again".to_owned()),
             Err(_) if is_standby(dir) => {
-                return Err(
-                    "another process has taken over the pipeline; run `millstream verify` on its host".to_owned()
-                );
+                return Err("another process has taken over the pipeline; repeat the command on its host".to_owned());
             }
             Err(problem) if answered.elapsed() > RESTART_TIMEOUT => return Err(problem),
             Err(problem) => meter.show(&problem),

@@ -10,10 +10,10 @@ use crate::cli::verify::Output;
 use crate::status::gaps::remedy_advice;
 use crate::text::some_of;
 use crate::text::{count, one_line, plural, short_position, width};
-use crate::verify::files;
 use crate::verify::report::OtherRows;
-use crate::verify::report::{self, Finding, Kind, MAX_FINDINGS, Outcome, Stage, TargetReport};
+use crate::verify::report::{self, Finding, Kind, MAX_FINDINGS, Options, Outcome, Stage, TargetReport};
 use crate::verify::state::Sweep;
+use crate::verify::{fate, files};
 
 /// The maximum number of differences printed per target.
 const LISTED: usize = 100;
@@ -24,14 +24,18 @@ pub(super) fn lines(sweep: &Sweep, output: &Output<'_>) -> Vec<String> {
     let (mut lines, summed) = equal_shards(sweep, columns);
     for report in sweep.targets.iter().filter(|report| !(summed.contains(&*report.target) && is_plainly_equal(report)))
     {
-        lines.push(format!("{}   {}", width::padded(&name(report), columns), verdict(report)));
+        let fate = fate::of(sweep, report).map(|(fate, why)| format!("{fate}: {why}"));
+        let is_explained = fate.is_some();
+        lines.push(format!("{}   {}", width::padded(&name(report), columns), fate.unwrap_or_else(|| verdict(report))));
         let findings =
             report.outcome.findings.iter().take(LISTED).map(|found| difference(report.mode, found, output.show_values));
         let sample = sweep.options.sample.map(|share| {
             format!("only a sample of {} % was compared; the other rows are not verified", f64::from(share) / 10_000.0)
         });
-        let more =
-            findings.chain(notes(&report.outcome)).chain(sample).chain(advice(report, sweep.options.repair, output));
+        let is_range = sweep.options.condition.is_some() && !is_explained;
+        let range = is_range.then(|| "only the rows of --where were compared".to_owned());
+        let more = findings.chain(notes(&report.outcome)).chain(sample).chain(range);
+        let more = more.chain(advice(report, &sweep.options, output));
         lines.extend(more.map(|line| format!("  {line}")));
     }
     lines.extend(sweep.other_rows.iter().flat_map(other_rows));
@@ -59,8 +63,9 @@ fn is_plainly_equal(TargetReport { outcome, .. }: &TargetReport) -> bool {
 
 /// Sums up the equal shards of each merged table that has several. Also returns the names of those tables.
 fn equal_shards(sweep: &Sweep, columns: usize) -> (Vec<String>, BTreeSet<&str>) {
+    let is_whole = sweep.options.sample.is_none() && sweep.options.condition.is_none();
     let mut tables: BTreeMap<&str, Vec<&Outcome>> = BTreeMap::new();
-    for report in sweep.targets.iter().filter(|report| is_plainly_equal(report) && sweep.options.sample.is_none()) {
+    for report in sweep.targets.iter().filter(|report| is_plainly_equal(report) && is_whole) {
         tables.entry(&report.target).or_default().push(&report.outcome);
     }
     tables.retain(|_, shards| shards.len() > 1);
@@ -99,7 +104,7 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
     }
 
     let all = rows(outcome.rows());
-    let differ = report::count(outcome.findings.len());
+    let differ = outcome.differing();
     let what = if mode.has_unique_key() { "key" } else { "range" };
     let is_finished = !matches!(outcome.stage, Stage::Unfinished(_));
     let found = match (differ, outcome.from.as_ref().zip(outcome.to.as_ref())) {
@@ -200,7 +205,8 @@ fn difference(mode: Mode, found: &Finding, show_values: bool) -> String {
 
 /// Notes about data that was neither found to differ nor verified as equal.
 fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
-    let unlisted = report::count(outcome.findings.len().saturating_sub(LISTED));
+    let unlisted = outcome.differing().saturating_sub(report::count(LISTED));
+    let hint = if outcome.unlisted_repairs > 0 { "" } else { " (--json lists them)" };
     let counts = [
         (outcome.tally.omitted, "missing in Doris, as expected from the settings (where, snapshot.mode)"),
         (outcome.tally.kept, "kept in Doris, as expected from the settings (drops, on_existing, keep_deleted)"),
@@ -213,7 +219,7 @@ fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
     let columns =
         outcome.columns_left_out.iter().map(|(column, why)| format!("column {column} is not compared: {why}"));
     (unlisted > 0)
-        .then(|| format!("and {} more (--json lists them)", count(unlisted)))
+        .then(|| format!("and {} more{hint}", count(unlisted)))
         .into_iter()
         .chain(counts)
         .chain(outcome.cannot_see.clone())
@@ -232,21 +238,21 @@ fn gap_note(outcome: &Outcome) -> Option<String> {
 
 fn advice(
     TargetReport { table, target, mode, outcome }: &TargetReport,
-    repairs: bool,
+    options: &Options,
     output: &Output<'_>,
 ) -> Vec<String> {
-    let repaired = report::count(outcome.findings.len()).saturating_sub(outcome.unrepaired());
+    let repaired = outcome.repaired();
     let kept = files::path(output.dir, files::REPAIRS);
     let mut lines = Vec::from_iter(
         (repaired > 0).then(|| format!("{} repaired; old and new rows are in {}", count(repaired), kept.display())),
     );
 
-    let Some(remedy) = outcome.remedy(*mode, repairs) else { return lines };
+    let Some(remedy) = outcome.remedy(*mode, options) else { return lines };
     let why_not = match remedy {
         _ if outcome.not_repaired.as_deref() == Some(report::BEING_REBUILT) => {
             return vec![report::BEING_REBUILT.to_owned()];
         }
-        Remedy::Repair | Remedy::ChangeKeys | Remedy::NewHistory => None,
+        Remedy::Repair | Remedy::RepairRange | Remedy::ChangeKeys | Remedy::NewHistory => None,
         Remedy::ReloadSchema => Some("a schema change was not replicated"),
         Remedy::Sweep if outcome.findings.iter().any(|found| is_whole_table(*mode, found)) => {
             Some("the table has no key")

@@ -1,9 +1,10 @@
 //! A model of one table without a key that has a mirror and a history. Their loads share checkpoints: those of the mirror
-//! are saved and sent with one-phase commit, those of the history are pre-committed. The process crashes, requests wait in
+//! are saved and sent after it, those of the history are pre-committed before it. The process crashes, requests wait in
 //! the network, commits become visible late, and Doris forgets labels and delete markers.
 //!
-//! The choice, the plan for saved loads and the recovery are the product's. Doris is assumed to keep a committed label
-//! and the later delete markers while a request with that label waits.
+//! The choice, the plan for saved loads and the recovery are the product's. With one-phase commit, Doris is assumed to
+//! keep a committed label and the later delete markers while a request with that label waits. Two-phase commit needs no
+//! such assumption.
 
 #![allow(clippy::arithmetic_side_effects, reason = "small numbers")]
 
@@ -36,6 +37,16 @@ enum Flaw {
     UnknownIsReplayed,
     /// A start sends a load without its choice.
     MissingChoiceIsIgnored,
+    /// A load commits when it arrives, however late that is.
+    CommitsOnArrival,
+    /// A commit names the label instead of the transaction.
+    CommitsByLabel,
+}
+
+/// A complete request for the mirror.
+enum Request {
+    Load(String, Vec<Change>),
+    Commit(String, u64),
 }
 
 /// The insert or the delete of a value.
@@ -65,7 +76,10 @@ struct Doris {
     labels: BTreeSet<String>,
     unpublished: VecDeque<(String, Vec<Change>)>,
     /// Complete requests that have not arrived yet.
-    network: Vec<(String, Vec<Change>)>,
+    network: Vec<Request>,
+    /// The mirror's pre-committed loads by label, each with its transaction.
+    open: BTreeMap<String, (u64, Vec<Change>)>,
+    last_txn: u64,
     /// The binlog positions that the history has, and those of its pre-committed transactions.
     history: Vec<usize>,
     precommitted: BTreeMap<u64, Vec<usize>>,
@@ -78,6 +92,16 @@ impl Doris {
         }
     }
 
+    /// Returns the transaction, unless the label is in use.
+    fn precommit(&mut self, label: &str, body: Vec<Change>) -> Option<u64> {
+        if self.labels.contains(label) || self.open.contains_key(label) {
+            return None;
+        }
+        self.last_txn += 1;
+        self.open.insert(label.to_owned(), (self.last_txn, body));
+        Some(self.last_txn)
+    }
+
     fn publish(&mut self) {
         for change in self.unpublished.pop_front().into_iter().flat_map(|(_, body)| body) {
             let row = self.rows.entry(change.id).or_default();
@@ -88,7 +112,7 @@ impl Doris {
     }
 
     fn forget(&mut self, count: usize) {
-        if self.network.is_empty() && self.unpublished.is_empty() {
+        if self.unpublished.is_empty() {
             self.labels = self.labels.iter().skip(count).cloned().collect();
             self.rows.retain(|_, (_, value)| value.is_some());
         }
@@ -102,6 +126,8 @@ impl Doris {
 #[derive(Default)]
 struct World {
     flaw: Option<Flaw>,
+    /// Whether the mirror's loads use two-phase commit.
+    precommits: bool,
     binlog: Vec<SourceChange>,
     doris: Doris,
 
@@ -116,6 +142,8 @@ struct World {
     sequence: i64,
     resent_choices: usize,
     missing_choices: usize,
+    /// The loads that arrived after Doris had forgotten their committed label.
+    forgotten_loads: usize,
 }
 
 impl World {
@@ -236,24 +264,64 @@ impl World {
             if self.doris.unpublished.is_empty() || self.has(Flaw::NoWait) {
                 let choice = self.choose(&label)?;
                 if self.has(Flaw::ChoiceIsStoredLate) && rng.bool() {
-                    self.doris.network.push((label, choice));
+                    self.send(&label, choice, rng);
                 } else {
                     self.choices.insert(label, choice);
                 }
             }
             return Ok(());
-        } else if rng.u8(..4) == 0 {
-            self.doris.network.push((label.clone(), self.body(&label)));
+        } else if !self.send(&label, self.body(&label), rng) {
             return Ok(());
-        } else {
-            self.doris.receive(&label, &self.body(&label));
         }
         self.uncommitted.remove(at);
         Ok(())
     }
 
+    /// Makes one attempt, of which each request may stay in the network. Returns whether the load has committed.
+    fn send(&mut self, label: &str, body: Vec<Change>, rng: &mut fastrand::Rng) -> bool {
+        self.doris.open.remove(label);
+        if rng.u8(..4) == 0 {
+            self.doris.network.push(Request::Load(label.to_owned(), body));
+            return false;
+        }
+        if !self.precommits {
+            self.doris.receive(label, &body);
+            return true;
+        }
+
+        let Some(txn) = self.doris.precommit(label, body) else { return true };
+        let commit = Request::Commit(label.to_owned(), txn);
+        if rng.u8(..4) == 0 {
+            self.doris.network.push(commit);
+            return false;
+        }
+        self.arrive(commit);
+        true
+    }
+
+    fn arrive(&mut self, request: Request) {
+        match request {
+            Request::Load(label, body) if !self.precommits || self.has(Flaw::CommitsOnArrival) => {
+                self.doris.receive(&label, &body);
+            }
+            Request::Load(label, body) => {
+                let is_past = self.checkpoint.iter().flat_map(|record| &record.loads).all(|load| load.label != label);
+                let is_open = self.doris.precommit(&label, body).is_some();
+                self.forgotten_loads += usize::from(is_past && is_open);
+            }
+            Request::Commit(label, txn) => {
+                let is_named = |(open, _): &(u64, _)| *open == txn || self.has(Flaw::CommitsByLabel);
+                if self.doris.open.get(&label).is_some_and(is_named) {
+                    let (_, body) = self.doris.open.remove(&label).unwrap();
+                    self.doris.receive(&label, &body);
+                }
+            }
+        }
+    }
+
     fn restart(&mut self, rng: &mut fastrand::Rng) {
         self.uncommitted.clear();
+        self.doris.open.clear();
         let Some(mut record) = self.checkpoint.clone() else { return };
 
         let label_fact =
@@ -298,10 +366,13 @@ impl World {
             0..8 => self.deliver(rng)?,
             8..10 => self.doris.publish(),
             10 => self.close_epoch(),
-            11 => self.doris.forget(rng.usize(..8)),
-            12..14 => {
-                if let Some((label, body)) = self.doris.network.pop() {
-                    self.doris.receive(&label, &body);
+            11 if self.precommits || self.doris.network.is_empty() => self.doris.forget(rng.usize(..8)),
+            11..14 => {
+                // With two-phase commit, a request may wait for many epochs.
+                let waiting = self.doris.network.len();
+                if waiting > 0 && (is_calm || !self.precommits || rng.u8(..8) == 0) {
+                    let request = self.doris.network.swap_remove(rng.usize(..waiting));
+                    self.arrive(request);
                 }
             }
             14 => self.restart(rng),
@@ -329,15 +400,28 @@ impl World {
 
 #[test]
 fn a_mirror_and_a_history_in_one_checkpoint_end_exact() {
-    let mut resent_choices = 0;
-    let mut missing_choices = 0;
-    for seed in 0..SEEDS {
-        let mut world = World::default();
-        assert_eq!(world.run(seed), Ok(()), "seed {seed}");
-        resent_choices += world.resent_choices;
-        missing_choices += world.missing_choices;
+    for precommits in [false, true] {
+        let mut resent_choices = 0;
+        let mut missing_choices = 0;
+        let mut forgotten_loads = 0;
+        for seed in 0..SEEDS {
+            let mut world = World { precommits, ..World::default() };
+            assert_eq!(world.run(seed), Ok(()), "seed {seed}, precommits: {precommits}");
+            resent_choices += world.resent_choices;
+            missing_choices += world.missing_choices;
+            forgotten_loads += world.forgotten_loads;
+        }
+        assert!(resent_choices > 100 && missing_choices > 100, "{resent_choices}, {missing_choices}");
+        assert_eq!(forgotten_loads > 100, precommits, "{forgotten_loads}");
     }
-    assert!(resent_choices > 100 && missing_choices > 100, "{resent_choices}, {missing_choices}");
+}
+
+#[test]
+fn a_late_request_is_harmless_only_if_commits_name_their_transactions() {
+    for flaw in [Flaw::CommitsOnArrival, Flaw::CommitsByLabel] {
+        let fails = |seed| World { flaw: Some(flaw), precommits: true, ..World::default() }.run(seed).is_err();
+        assert!((0..SEEDS).any(fails), "{flaw:?}");
+    }
 }
 
 #[test]

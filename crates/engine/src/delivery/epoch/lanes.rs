@@ -107,9 +107,9 @@ impl Delivery {
         self.loads.get(&id).is_some_and(|load| is_saved(load) && !load.committed)
     }
 
-    /// The loads of the last checkpoint that follow `first` into its Doris table, in the order of their commits.
-    /// `first` must be due for its commit.
-    pub(crate) fn commits_after(&self, first: LoadId) -> Vec<LoadId> {
+    /// The saved loads that follow `first` into its Doris table, in the order of their commits: those of the last
+    /// checkpoint, and those that wait for a later one. `first` must be due for its commit.
+    pub(crate) fn commits_after(&self, first: LoadId) -> [Vec<LoadId>; 2] {
         let lane = self.lane(first.target);
         let epoch = self.permit().map(CommitPermit::epoch);
         let is_listed = |id: &LoadId, load: &Load| match load.epoch {
@@ -117,13 +117,17 @@ impl Delivery {
             None => self.recorded_parts().any(|late| late.change.target == id.target && late.loads.contains(id)),
         };
 
-        let listed = self
-            .loads
-            .iter()
-            .filter(|(id, load)| !load.committed && self.lane(id.target) == lane && is_listed(id, load));
-        let ordered =
-            BTreeSet::from_iter(listed.map(|(id, load)| load.carrier.map_or((0, *id), |it| (it.turn, it.id))));
-        ordered.into_iter().map(|(_, id)| id).filter(|id| *id != first).collect()
+        let mut listed = BTreeMap::new();
+        let mut later = BTreeMap::new();
+        for (id, load) in self.loads.iter().filter(|(id, load)| !load.committed && self.lane(id.target) == lane) {
+            let loads = if is_listed(id, load) { &mut listed } else { &mut later };
+            loads.insert(load.carrier.map_or((0, *id), |it| (it.turn, it.id)), load.precommitted.is_some());
+        }
+
+        [listed, later].map(|loads| {
+            let saved = loads.into_iter().take_while(|(_, is_saved)| *is_saved);
+            saved.map(|((_, id), _)| id).filter(|id| *id != first).collect()
+        })
     }
 
     /// Whether a single target's load is still part of an epoch, regardless of which shared load carries its rows.

@@ -29,6 +29,7 @@ impl Dispatcher {
         self.statement_changes().iter().all(|changed| {
             self.table_index(&changed.name).is_none() || self.is_ready(&changed.name) && !self.awaits_swap(changed)
         }) && !self.awaits_shadow(self.statement_changes())
+            && !self.awaits_history(self.statement_changes())
     }
 
     /// Whether a table is renamed before the new table of its rebuild, which has all its rows, is swapped in.

@@ -1,16 +1,32 @@
 //! Notes for the topology what becomes of parked tables in the part of the binlog that only the main cursor has read.
 
-use super::renamed;
+use super::{ChangedTable, renamed};
 use crate::checkpoint::parking::Departed;
 use crate::config::helper_names::{Role, belongs_to};
 use crate::dispatch::Dispatcher;
 use crate::name::QualifiedName;
-use crate::schema::ddl::{Statement, TableName};
+use crate::schema::ddl::{Follow, Statement, TableName};
 use crate::topology::TableEvent;
 
 impl Dispatcher {
     fn is_same(&self, name: &QualifiedName, (database, table): (&str, &str)) -> bool {
         self.names.case.same(&name.database, database) && self.names.case.same(&name.table, table)
+    }
+
+    /// Whether a statement of the open transaction that ends this table must wait for a target to resume.
+    pub(super) fn is_behind_with_history(&self, name: &QualifiedName) -> bool {
+        let Some(txn) = self.open_transaction() else { return false };
+        let mut awaited = self.topology.awaited_by_departure(name);
+        !self.concerns_new_table(name) && awaited.any(|stop| !stop.point.progress.offset().passed.contains(&txn))
+    }
+
+    /// Whether a held statement ends a running table, and must wait for another of its targets to resume.
+    pub(in crate::dispatch) fn awaits_history(&self, tables: &[ChangedTable]) -> bool {
+        tables.iter().any(|changed| {
+            matches!(changed.follow, Follow::Replace | Follow::Drop)
+                && self.topology.awaited_by_departure(&changed.name).next().is_some()
+                && self.table_index(&changed.name).is_some_and(|table| self.may_park(table))
+        })
     }
 
     /// The departures that precede the open transaction. A restart reads earlier transactions again.
@@ -53,8 +69,11 @@ impl Dispatcher {
 
         let parked =
             self.parked().map(|(table, _)| table).filter(|table| !self.reads(*table) && !self.is_before_schema(*table));
+        let stopped = self.topology.quarantined_sources();
+        let stopped = stopped.filter(|name| self.topology.is_idle(name) && self.is_behind_with_history(name));
         let present = parked
             .filter_map(|table| self.qualified_name(table).ok())
+            .chain(stopped.cloned())
             .filter(|name| self.topology.departure(name).is_none());
         let mut events = Vec::from_iter(present.filter_map(|name| follow(&name, Departed::default())));
         events.extend(self.earlier_departures().filter_map(|(name, departed)| follow(name, departed.clone())));

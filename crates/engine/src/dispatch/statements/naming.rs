@@ -7,11 +7,27 @@ use crate::checkpoint::new_table::{Definition, FirstDefinition};
 use crate::dispatch::Dispatcher;
 use crate::name::QualifiedName;
 use crate::schema::ddl::{
-    Classified, Context, Effect, LoggedStatement, SkipRule, Statement, TableName, create, has_keyword,
+    AlterTable, Classified, Context, Effect, LoggedStatement, SkipRule, Statement, TableName, create, has_keyword,
+    partitions,
 };
+use crate::schema::partitions::Scheme;
+use crate::sink::index::TableIndex;
 use crate::topology::{NameChange, NamingStatement, TableEvent};
 
 type Changes = Vec<(QualifiedName, NameChange)>;
+
+/// The changes of an ALTER TABLE that leaves the table's name and rows as they are.
+fn alterations(alter: &AlterTable, c: &Context<'_>) -> Vec<NameChange> {
+    let mut changes = Vec::new();
+    let renames = Vec::from_iter(alter.column_renames().into_iter().map(|(from, to)| (from.into(), to.into())));
+    if alter.partitions.is_some() || !renames.is_empty() {
+        changes.push(NameChange::Repartitioned(alter.partitions.clone().map(|it| c.in_session_zone(it)), renames));
+    }
+    if !alter.keeps_definition() {
+        changes.push(NameChange::Altered(LoggedStatement::new(c.sql, &c.session)));
+    }
+    changes
+}
 
 impl Dispatcher {
     /// The changes of a statement on the main cursor. They must be computed before the lineage reflects it.
@@ -49,8 +65,8 @@ impl Dispatcher {
                 [&alter.table].into_iter().chain(alter.others()).map(|it| (name(it), NameChange::Filled)).collect()
             }
             Statement::Alter(alter) if alter.loses_partition() => vec![(name(&alter.table), NameChange::Truncated)],
-            Statement::Alter(alter) if !alter.keeps_definition() => {
-                vec![(name(&alter.table), NameChange::Altered(logged()))]
+            Statement::Alter(alter) => {
+                alterations(alter, c).into_iter().map(|change| (name(&alter.table), change)).collect()
             }
             Statement::Index { table, lost } if lost.is_some() || has_keyword(c.sql, 0, &["UNIQUE"]) => {
                 vec![(name(table), NameChange::Altered(logged()))]
@@ -101,25 +117,42 @@ impl Dispatcher {
         // MySQL adds these words to the statement that it logs before the rows of a query.
         let sql = c.sql.strip_suffix(b" START TRANSACTION").unwrap_or(c.sql);
         let written = |create| FirstDefinition::Statement { create, is_collation_lost: false }.into();
-        let definition = match like {
-            Some(original) => self.definition_of(&original, &name),
-            None => LoggedStatement::new(sql, &c.session).map(written),
+        let (definition, scheme) = match like {
+            Some(original) => {
+                let awaited =
+                    self.open_transaction().is_some_and(|txn| self.topology.will_catch_up_with(&original, &txn));
+                let awaited = awaited.then(|| FirstDefinition::Awaited(original.clone()).into());
+                (self.definition_of(&original, &name).or(awaited), self.scheme_of(&original))
+            }
+            None => {
+                let change = partitions::of_created(c.tokens()).map(|change| c.in_session_zone(change));
+                (LoggedStatement::new(sql, &c.session).map(written), change.as_ref().and_then(Scheme::defined_by))
+            }
         };
-        Some((name, NameChange::Created { definition, may_exist }))
+        Some((name, NameChange::Created { definition, scheme, may_exist }))
     }
 
     /// The definition that a table has at the main cursor's position, for its `copy`.
     fn definition_of(&self, name: &QualifiedName, copy: &QualifiedName) -> Option<Definition> {
-        if self.topology.next_new_table(name).is_some() {
-            let mut definition =
-                self.topology.present_new_table(name).filter(|it| !it.is_altered)?.definition.clone()?;
-            if let FirstDefinition::Statement { is_collation_lost, .. } = &mut definition.first {
-                *is_collation_lost |= name.database != copy.database;
-            }
-            return Some(definition);
+        if self.topology.next_new_table(name).is_none() {
+            return self.captured_definition(name).map(|table| FirstDefinition::Copied(table).into());
         }
 
-        let index = self.table_index(name).filter(|table| self.reads(*table) && !self.has_passed(*table))?;
+        let table = self.topology.present_new_table(name).filter(|it| !it.is_altered)?;
+        let mut definition = table.definition.clone().filter(|_| table.awaited_original().is_none())?;
+        if let FirstDefinition::Statement { is_collation_lost, .. } = &mut definition.first {
+            *is_collation_lost |= name.database != copy.database;
+        }
+        Some(definition)
+    }
+
+    /// A captured table whose state is that of the active cursor's position.
+    fn current_table(&self, name: &QualifiedName) -> Option<TableIndex> {
+        self.table_index(name).filter(|table| self.reads(*table) && !self.has_passed(*table))
+    }
+
+    fn captured_definition(&self, name: &QualifiedName) -> Option<Box<StoredTable>> {
+        let index = self.current_table(name)?;
         let table = self.tables.get(index)?;
         let stored = StoredTable {
             schema: (*table.schema).clone(),
@@ -130,13 +163,38 @@ impl Dispatcher {
         };
         // The defaults of excluded columns are not known here.
         let is_exact = !stored.defaults.iter().any(|it| it.is_unread()) && self.is_exact(index);
-        is_exact.then(|| FirstDefinition::Copied(Box::new(stored)).into())
+        is_exact.then(|| Box::new(stored))
+    }
+
+    /// The partitions that a table has at the active cursor's position.
+    fn scheme_of(&self, name: &QualifiedName) -> Option<Scheme> {
+        if self.cursor.is_main() && self.topology.next_new_table(name).is_some() {
+            return self.topology.present_new_table(name).filter(|it| it.is_blank())?.partitions.scheme.clone();
+        }
+
+        self.current_table(name).filter(|_| !self.has_events())?;
+        self.topology.source(name).ok()?.notes.partitions.as_ref()?.scheme_at(self.merge.processed()).cloned()
+    }
+
+    /// On the catch-up cursor: passes a table's definition on to the copy that a statement creates.
+    pub(super) fn notice_copy(&mut self, statement: &Statement, database: &str) {
+        let Statement::Create { table, like: Some(original), .. } = statement else { return };
+        let original = self.spelled(&original.in_database(database));
+        let Some(txn) = self.current_table(&original).and_then(|_| self.open_transaction()) else { return };
+
+        self.events.push_back(TableEvent::OriginalReached {
+            copy: self.spelled(&table.in_database(database)),
+            txn,
+            definition: self.captured_definition(&original),
+            scheme: self.scheme_of(&original).map(Box::new),
+        });
     }
 
     /// What a statement does to each name, whatever names the tables have in between.
     fn renames(&self, statement: &Statement, database: &str) -> Changes {
         let pairs = statement.renames();
-        let only_renames = !matches!(statement, Statement::Alter(alter) if alter.clauses.len() > 1);
+        let only_renames =
+            !matches!(statement, Statement::Alter(alter) if !alter.keeps_definition() || alter.partitions.is_some());
 
         let mut left = Vec::new();
         let mut arrived = Vec::new();

@@ -15,8 +15,7 @@ impl Dispatcher {
         context: &Context<'_>,
     ) -> Option<(QualifiedName, Box<PartitionStatement>)> {
         let Statement::Alter(alter) = statement else { return None };
-        let system_is_utc = false;
-        let change = alter.partitions.clone()?.in_zone(context.session.fixed_offset(system_is_utc));
+        let change = context.in_session_zone(alter.partitions.clone()?);
         let table = self.table_index(&alter.table.in_database(context.database))?;
         if self.has_passed(table) {
             return None;

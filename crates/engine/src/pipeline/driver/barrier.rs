@@ -34,10 +34,9 @@ impl Driver<'_> {
         }
         self.core.store.clear_metadata(MetadataKey::HeldCommits)?;
 
-        match AllCommitted::when(self.core.dispatcher.delivery().is_at_rest()) {
-            Some(proof) => self.core.barrier(proof),
-            None => Ok(()),
-        }
+        let Some(proof) = AllCommitted::when(self.core.dispatcher.delivery().is_at_rest()) else { return Ok(()) };
+        self.core.omit_generated_columns(proof)?;
+        self.core.barrier(proof)
     }
 
     /// Between transactions: decides whether the stream has to pause.
@@ -71,6 +70,7 @@ impl Driver<'_> {
         }
 
         let wants_barrier = !self.core.background.postpones_barrier()
+            && !self.blocking.burst.goes_first(Instant::now())
             && self.core.wants_barrier()
             && are_late_tables_stuck(&self.core.dispatcher);
         self.pausing = !self.shutdown.has_begun()
@@ -185,6 +185,8 @@ impl Driver<'_> {
     pub(super) fn advance_tasks(&mut self, now: Instant) -> Result<(), RunError> {
         self.core.copy_comments(now)?;
         self.core.track_drops(now)?;
+        self.core.dispatcher.review_histories();
+        self.core.apply_table_events()?;
 
         if let Some(client) = &self.core.preparer.client {
             self.core.background.clear_text.tick(

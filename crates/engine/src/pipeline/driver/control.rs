@@ -11,6 +11,7 @@ use crate::merge::RangeState;
 use crate::name::QualifiedName;
 use crate::pipeline::driver::freshness::Tracking;
 use crate::pipeline::driver::{Driver, chunk_bytes};
+use crate::pipeline::process::pause;
 use crate::status::{Table, TableState, Tables};
 use crate::tasks::Scope;
 use crate::topology::{SourceTable, TableEvent};
@@ -40,9 +41,9 @@ impl Driver<'_> {
                 self.apply_accepted()?;
                 reply.send(answer).ok();
             }
-            Asked::Dismiss(targets, reply) => {
+            Asked::Dismiss(dismissal, reply) => {
                 let topology = self.core.dispatcher.topology();
-                reply.send(crate::control::dismiss::dismiss(self.core.store, topology, &targets)).ok();
+                reply.send(crate::control::dismiss::dismiss(self.core.store, topology, &dismissal)).ok();
             }
             Asked::Retry(retry, reply) => {
                 let mut answer =
@@ -65,6 +66,7 @@ impl Driver<'_> {
                 reply.send(self.core.store.values().map_err(|e| e.to_string())).ok();
             }
             Asked::Refresh(done) => {
+                pause::save(self.core.store, &self.core.session.board)?;
                 Tracking::of(self).update_watermarks(Instant::now());
                 self.report_tables(Instant::now())?;
                 done.send(()).ok();

@@ -436,7 +436,8 @@ impl Driver<'_> {
 
             // 6. Advance resumed targets and parked tables.
             self.resumer.resume_examined(&mut self.core, self.shutdown.has_begun())?;
-            if self.core.dispatcher.has_parked() || self.catch_up.is_running() {
+            let has_parked = self.core.dispatcher.has_parked() || self.catch_up.is_running();
+            if has_parked && (self.shutdown.has_begun() || !self.blocking.burst.goes_first(now)) {
                 Box::pin(self.advance_parked(now)).await?;
             }
 
@@ -748,6 +749,7 @@ impl Driver<'_> {
         self.handle_stop(now)?;
         self.handle_stuck_loads(now)?;
         self.store_unanswered()?;
+        super::process::pause::save(self.core.store, &self.core.session.board)?;
         super::process::events::save_if_due(self.core.store, &self.core.session.board, now)?;
 
         slow::observe_lookups(&mut self.core);
@@ -773,6 +775,7 @@ impl Driver<'_> {
         self.core.commits.check_precommit_age(&self.core.dispatcher, now)?;
         if let Some(doris) = self.core.sink.doris_mut() {
             doris.abort_leftovers(now);
+            doris.cancel_idle_early(now);
         }
 
         self.remnants.update(&mut self.core, now)?;
@@ -780,7 +783,8 @@ impl Driver<'_> {
         self.pulse(now);
         let is_all_visible = false;
         self.announce_live(is_all_visible);
-        self.report_snapshots_if_due(now)
+        self.report_snapshots_if_due(now)?;
+        self.report_unread(now)
     }
 
     /// Does the work that is only allowed between transactions.

@@ -34,6 +34,8 @@ const SILENCE: Duration = Duration::from_secs(7);
 const STALL: Duration = Duration::from_secs(5);
 /// How often snapshot row counts are updated (`COUNT`), and how often they are saved for the next start (`KEEP`).
 const COUNT: Duration = Duration::from_secs(1);
+/// How often the source is asked for the end of its binlog during bulk loads.
+const PROBE: Duration = Duration::from_secs(10);
 const KEEP: Duration = Duration::from_secs(10);
 
 /// If the source is a replica: for how many seconds of idleness the replication delay of its last transaction still
@@ -63,6 +65,7 @@ pub(super) struct Reporter {
     /// Each table's snapshot row counter at the time when it last became live.
     read_before: BTreeMap<TableIndex, u64>,
     counted: Option<Instant>,
+    probed: Option<Instant>,
     kept: Instant,
     /// Whether the report's list of quarantined targets may be out of date.
     pub(super) quarantines_changed: bool,
@@ -87,6 +90,7 @@ impl Reporter {
             begun: BTreeMap::new(),
             read_before: BTreeMap::new(),
             counted: None,
+            probed: None,
             kept: now,
             quarantines_changed: true,
             altered: BTreeSet::new(),
@@ -387,6 +391,24 @@ impl Driver<'_> {
         self.report_snapshots(now)
     }
 
+    /// Tells the bulk loads how much is left to read.
+    pub(super) fn report_unread(&mut self, now: Instant) -> Result<(), RunError> {
+        if !self.core.dispatcher.outputs().bulk.is_active() {
+            self.core.dispatcher.outputs_mut().bulk.observe_unread(None);
+            return Ok(());
+        }
+
+        if self.core.reporter.probed.is_none_or(|at| now.saturating_duration_since(at) >= PROBE) {
+            self.core.reporter.probed = Some(now);
+            drop(self.core.session.control.observer().probe());
+        }
+
+        self.report_snapshots(now)?;
+        let unread = self.core.session.board.unread_bytes();
+        self.core.dispatcher.outputs_mut().bulk.observe_unread(unread);
+        Ok(())
+    }
+
     /// Updates the row counts of running snapshots.
     pub(super) fn report_snapshots(&mut self, now: Instant) -> Result<(), RunError> {
         let Core { dispatcher, reporter, store, session, .. } = &mut self.core;
@@ -522,6 +544,7 @@ impl Driver<'_> {
         tables.note_clear_text(self.core.background.clear_text.exposures(), self.core.dispatcher.topology());
         tables.note_hidden(self.core.store, self.core.dispatcher.topology())?;
         tables.note_old_forms(self.core.store)?;
+        tables.dismissed = self.core.store.metadata(MetadataKey::Dismissed)?.unwrap_or_default();
         let owners = self.core.preparer.claims.iter().flat_map(|claims| claims.tables());
         tables.target_owners = owners
             .map(|of| TargetOwners { target: of.table.to_string(), pipelines: of.names, conflict: of.conflict })
@@ -544,6 +567,7 @@ impl Driver<'_> {
         );
         tables.warnings.extend(tracker.missed().map(super::stream::xa::missed_warning));
         tables.warnings.extend(self.xa.warning());
+        tables.warnings.extend(self.core.verifier.unfinished_erasures());
         tables.warnings.extend(released::warnings(self.core.store, self.core.dispatcher.topology())?);
         tables.warnings.extend(crate::status::reloads::warnings(self.core.dispatcher.topology()));
         tables.warnings.extend(crate::status::fallbacks::warning(self.core.dispatcher.topology()));

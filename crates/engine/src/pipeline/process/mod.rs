@@ -2,6 +2,7 @@
 
 pub(super) mod ending;
 pub(super) mod events;
+pub(super) mod pause;
 pub(super) mod progress;
 pub(crate) mod session;
 pub(crate) mod signals;

@@ -31,6 +31,7 @@ pub(in crate::pipeline) async fn wait(
     if matches!(store.read(), Ok(Some(state)) if state.name == config.name) {
         // The preflight reports a state that cannot be written.
         super::ending::remember_start(store, board).ok();
+        super::pause::restore(store, board, limit.is_some()).ok();
     }
 
     loop {
@@ -72,9 +73,9 @@ pub(in crate::pipeline) async fn wait(
             outages => outages,
         };
         let Some(outages) = outages else {
-            return Err(StopReason::Preflight.refused(refused.problems().join("; ")).with_source(refused));
+            return Err(StopReason::Preflight.refused(refused.causes().join("; ")).with_source(refused));
         };
-        let why = refused.problems().join("; ");
+        let why = refused.causes().join("; ");
         if let Some(limit) = limit.filter(|limit| began.elapsed() >= *limit) {
             let limit = humantime::format_duration(limit);
             return Err(StopReason::Unreachable.stopped(format!("{why}; gave up after connect_timeout = \"{limit}\"")));

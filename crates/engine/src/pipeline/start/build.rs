@@ -16,6 +16,7 @@ use crate::pipeline::start::survey::Survey;
 use crate::pipeline::start::{RetryState, lines};
 use crate::planner::StartPlan;
 use crate::schema::account::Account;
+use crate::schema::hidden;
 use crate::sink::batch::bulk::Bulk;
 use crate::sink::doris::reporting::error_log::ErrorLog;
 use crate::sink::doris::reporting::freshness::FreshnessTable;
@@ -40,7 +41,6 @@ use crate::pipeline::RunOptions;
 use crate::pipeline::driver::{Driver, Inherited, Limits, Parts, StopCondition, cascades, chunk_bytes, stream_decoder};
 use crate::pipeline::process::session::RunContext;
 use crate::pipeline::tables::add_table::TablePreparer;
-use crate::planner::unlogged;
 use crate::reason::StopReason;
 use crate::sink::batch::batcher::Batcher;
 use crate::sink::doris::takeover::Marks;
@@ -89,7 +89,7 @@ pub(crate) async fn build<'r>(
 
     let Known { control, facts, state, config, .. } = &mut known;
     let dialect = ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?);
-    let omits_generated = unlogged::applies_to(control.version());
+    let omits_generated = hidden::omits_generated(control.version());
     let fencing = options.fence(WatermarkReader::new(dialect, facts.kind));
     let goal = stop_condition(config, options, carried, facts)?;
 
@@ -150,6 +150,11 @@ pub(crate) async fn build<'r>(
             .freshness_database()
             .cloned()
             .map(|database| FreshnessTable::new(Arc::clone(client), database, config.name.clone()));
+        if let Some(table) = &doris.freshness
+            && config.has_load_times()
+        {
+            Box::pin(table.prepare_load_times()).await.map_err(crate::pipeline::tables::prepare::unread)?;
+        }
     }
 
     let SourceFacts { server_uuid, case, .. } = facts;

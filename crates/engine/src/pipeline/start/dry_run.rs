@@ -25,9 +25,9 @@ use crate::name::QualifiedName;
 use crate::pipeline::tables::add_table::TablePreparer;
 use crate::planner::StartMode;
 use crate::planner::prediction::{Predictions, Trace};
-use crate::planner::unlogged;
 use crate::preflight::{self, Checked, Refused};
 use crate::reason::StopReason;
+use crate::schema::hidden;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
 use crate::source::failover::Hosts;
@@ -307,7 +307,7 @@ impl DryRun<'_> {
 
         let preparer = TablePreparer {
             dialect: ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?),
-            omits_generated: unlogged::applies_to(control.version()),
+            omits_generated: hidden::omits_generated(control.version()),
             config: config.clone(),
             client: known.doris.clone(),
             claims: None,

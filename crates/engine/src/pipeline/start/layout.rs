@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use millstream_doris_sink::DorisClient;
 
 use super::executor::Executor;
@@ -71,7 +72,11 @@ pub(crate) async fn lay_out(
     let Known { control, facts, state, config, past, .. } = &mut *known;
     let survey = Survey::new(config, control, facts, store, state, *past, executor.topology()).await?;
     let (era, marks, found) = match &known.doris {
-        Some(client) => own(known, &survey, client, patience, store, hold).await?,
+        Some(client) => {
+            // The claims are read next.
+            let session = Box::pin(client.sql().prepare_spare_session()).map(Ok);
+            tokio::try_join!(Box::pin(own(known, &survey, client, patience, store, hold)), session)?.0
+        }
         None => {
             if known.past == StartMode::Dropped && store.is_worn_out()? {
                 store.renew(u64::from_be_bytes(random_bits()?))?;
@@ -236,12 +241,13 @@ impl Layout {
                 state,
                 pending,
                 client,
+                owned: &owned,
                 load_log,
                 concurrency: Concurrency::of(config),
                 outcomes,
                 kinds: state.kinds(),
             };
-            self.recovered = recover(&resender, patience, &options.hooks, &owned, &mut self.executor).await?;
+            self.recovered = recover(&resender, patience, &options.hooks, &mut self.executor).await?;
             self.recovered.retain(|no, _| continued.contains(no));
             self.unanswered.update(store, client)?;
         }

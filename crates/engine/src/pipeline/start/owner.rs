@@ -63,7 +63,7 @@ pub(crate) async fn own(
         continues: past == StartMode::Kept && state.targets.iter().all(|target| routed.contains(&target.target)),
         live_too: known.partial_row_images,
         early: doris.delivery == Delivery::AtLeastOnce,
-        ahead: doris.delivery == Delivery::Label || kinds.has_mirror(),
+        ahead: doris.delivery == Delivery::Label,
         kinds,
         servers: facts.servers(),
         patience,

@@ -18,17 +18,15 @@ use crate::sink;
 use crate::sink::doris::commit::atomic::{Group, Moved, make_positions};
 use crate::sink::doris::each_table::{StartStep, each_table};
 use crate::sink::doris::patience::Patience;
-use crate::sink::doris::takeover::Owned;
 
 /// Finds the outcome of the last checkpoint's loads, commits those that it can, and returns each target's position.
 pub(crate) async fn recover(
     resender: &Resender<'_>,
     patience: &Patience,
     hooks: &Hooks,
-    owned: &Owned,
     executor: &mut Executor,
 ) -> Result<BTreeMap<TargetNo, TargetState>, RunError> {
-    let Resender { state, pending, client, .. } = *resender;
+    let Resender { state, pending, client, owned, .. } = *resender;
     let included = state.targets.iter().filter(|t| t.quarantine.is_none());
     let mut targets: BTreeMap<TargetNo, TargetState> = included.map(|t| (t.target, t.state.clone())).collect();
     let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };

@@ -24,6 +24,7 @@ use crate::reason::StopReason;
 use crate::sink::doris::commit::finish::PATIENCE;
 use crate::sink::doris::retry::retry_logger;
 use crate::sink::doris::saved::load_log::LoadLog;
+use crate::sink::doris::takeover::Owned;
 use crate::sink::doris::upload::concurrency::Concurrency;
 use crate::sink::doris::upload::turn::Turn;
 use crate::sink::{self, Failed, SavedLoad};
@@ -39,6 +40,7 @@ pub(super) struct Resender<'r> {
     pub(super) state: &'r StoredState,
     pub(super) pending: &'r PendingChanges,
     pub(super) client: &'r DorisClient,
+    pub(super) owned: &'r Owned,
     pub(super) load_log: LoadLog,
     pub(super) concurrency: Concurrency,
     pub(super) outcomes: Outcomes,
@@ -351,9 +353,11 @@ impl Resender<'_> {
             Signals { turn: turn.clone(), refused: refused.clone(), progressed: Arc::clone(&progressed), log };
 
         let label = parse_label(load)?;
-        let tracked = Rc::new(self.client.track_load(database, table, label, loaded_rows(target, self.pending, load)));
+        let two_phase = self.load_log.two_phase(&load.label);
+        let rows = loaded_rows(target, self.pending, load);
+        let tracked = Rc::new(self.client.track_load((database, table), label, two_phase, rows.clone()));
         let result = async move {
-            if let Some(rows) = loaded_rows(target, self.pending, load) {
+            if let Some(rows) = rows {
                 let found =
                     with_retries(self.client, database, || self.client.has_loaded_rows(database, table, &rows)).await?;
                 if found.map_err(|why| unknown_outcome(target, &load.label, &why, may_stop_alone))? {
@@ -364,7 +368,7 @@ impl Resender<'_> {
 
             let saved =
                 SavedLoad { database: database.to_string(), table: table.to_string(), label: load.label.clone() };
-            saved.send(self.client, &self.load_log, before.as_ref(), &signals).await.map(drop)
+            saved.send(self.client, &self.load_log, self.owned, before.as_ref(), &signals).await.map(drop)
         };
         Ok(Upload { label: &load.label, turn, refused, progressed, result: maybe_done(result.boxed_local()), tracked })
     }

@@ -7,8 +7,8 @@ use millstream_doris_sink::Mode;
 use super::executor::Executor;
 use super::identify::Known;
 use crate::checkpoint::{
-    Altering, DetachedTable, DynStore, FaultCause, Marker, Quarantine, Step, Sweep, TableNotes, TableWrite, Trigger,
-    first_number,
+    Altering, DetachedTable, Doubt, DoubtCause, DynStore, Marker, Quarantine, Step, Sweep, TableNotes, TableWrite,
+    Trigger, first_number,
 };
 use crate::clock::unix_seconds;
 use crate::config::{Config, NameCase, Sink};
@@ -153,8 +153,7 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) -> Vec<String> {
         record.is_outdated |= target.is_outdated;
         record.is_unmasked |= !target.unmasked.is_empty();
         if target.mode.is_history() && target.loses_key {
-            let is_in_new_table = true;
-            record.history_faults.add(FaultCause::LostKey, is_in_new_table);
+            record.comparison.raise(Doubt::new(DoubtCause::Settings));
         }
 
         let Some(Ok(plan)) = &target.plan else { continue };
@@ -163,8 +162,7 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) -> Vec<String> {
         let computed = target.removed.iter().filter(|column| column.source.is_none());
         notes.kept_computed.extend(computed.map(|column| column.name.clone()));
         if target.mode.is_history() && plan.changes_rows {
-            let is_in_new_table = false;
-            notes.target_mut(&target.name).history_faults.add(FaultCause::Settings, is_in_new_table);
+            notes.doubt(&target.name, DoubtCause::Settings);
         }
         done.push(format!("{} ({})", target.name, plan.changed));
     }

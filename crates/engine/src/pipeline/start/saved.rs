@@ -114,7 +114,14 @@ pub(super) async fn examine(
         if !stored.covers(record) {
             for (label, table) in plan.unanswered.iter().filter_map(|label| tables.get(label)) {
                 let (database, table) = table.parts();
-                client.add_unanswered(&UnansweredLoad::new(database.to_owned(), table.to_owned(), *label, None));
+                let two_phase = load_log.two_phase(&label.to_string());
+                client.add_unanswered(&UnansweredLoad::new(
+                    database.to_owned(),
+                    table.to_owned(),
+                    *label,
+                    None,
+                    two_phase,
+                ));
             }
         }
 

@@ -17,10 +17,11 @@ use crate::error::{RunError, chain};
 use crate::name::QualifiedName;
 use crate::pipeline::tables::masks;
 use crate::pipeline::tables::prepare::unfit_targets;
-use crate::planner::{Start, StartMode, StartPlan, TableSpec, released, reshape, sent, unlogged};
+use crate::planner::{Start, StartMode, StartPlan, TableSpec, released, reshape, sent};
 use crate::preflight::generated;
 use crate::reason::StopReason;
 use crate::schema::catalog::{self, Catalog};
+use crate::schema::hidden;
 use crate::schema::{storage, trusted_key};
 use crate::sink::doris::claims::{Claimant, History, obstacles};
 use crate::sink::doris::patience::Patience;
@@ -175,7 +176,8 @@ impl Survey {
         }
         // Otherwise, no schema is taken from this catalog.
         if past != StartMode::Kept {
-            Box::pin(omit_generated(config, &mut catalog, &pending, unlogged::applies_to(control.version()))).await?;
+            Box::pin(omit_generated(config, &mut catalog, &pending, hidden::omits_generated(control.version())))
+                .await?;
         }
 
         let start = Start {

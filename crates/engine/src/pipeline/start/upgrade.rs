@@ -130,7 +130,9 @@ fn event_of(difference: &CountedDifference, executor: &Executor) -> Option<Table
         hashes: Vec::new(),
         has_extra_rows: false,
         remedy: if target.mode.is_history() { Remedy::NewHistory } else { Remedy::Repair },
+        range: None,
     };
-    let compared = Compared { difference: None, doubt: None, result: ComparedAs::Differs(found) };
+    let compared =
+        Compared { difference: None, doubt: None, result: ComparedAs::Differs(found), histories: Vec::new() };
     Some(TableEvent::Compared(no, Box::new(compared)))
 }

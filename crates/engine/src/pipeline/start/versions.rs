@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use millstream_doris_sink::DorisClient;
 
 use super::executor::Executor;
-use crate::checkpoint::DynStore;
+use crate::checkpoint::{DoubtCause, DynStore};
+use crate::delivery::{TargetKind, TargetNo};
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::sink::doris::checks::versions;
 use crate::sink::doris::checks::versions::{Answer, BRIEFLY, Found, Question, Verdict};
+use crate::topology::TableEvent;
 
 /// Records the gaps, and returns the tables that may have one. Tables that are `shared` with other pipelines are left to the
 /// health check, which knows whether one of those has replaced them.
@@ -25,6 +27,12 @@ pub(super) async fn check(
         writers.entry(QualifiedName::new(&it.name.database, it.loads_into())).or_default().push(no);
     }
     if store.eras()?.behind {
+        let is_mirror = |no: &TargetNo| topology.kind(*no).is_ok_and(TargetKind::is_mirror);
+        for no in Vec::from_iter(writers.values().flatten().copied().filter(is_mirror)) {
+            executor.apply(TableEvent::TargetDoubted(no, DoubtCause::OldState))?;
+        }
+        executor.persist(store)?;
+
         // A run from another copy of the state may have replaced any table.
         store.set_versions(&Vec::from_iter(writers.into_keys().map(|table| (table, None))))?;
         return Ok(Vec::new());

@@ -282,7 +282,7 @@ impl TablePreparer {
         connection.close().await;
 
         let beginning = match new {
-            Some((id, new)) => Some(Box::pin(self.beginning((*id, new), &table, &routes, renewal.is_some())).await?),
+            Some((id, new)) => Some(Box::pin(self.beginning((*id, new), &table, &routes, renewal)).await?),
             None => None,
         };
         let is_own = |route: &QualifiedName| {

@@ -16,7 +16,7 @@ use crate::pipeline::tables::add_table::TablePreparer;
 use crate::pipeline::tables::prepare::reset_freshness;
 use crate::schema::shape::{DELETED_AT, deletion_mark};
 use crate::sink::doris::claims::{History, obstacles};
-use crate::sink::doris::copy::{ROWS_PER_COPY, columns, set_aside};
+use crate::sink::doris::copy::{ROWS_PER_COPY, reloaded, set_aside};
 use crate::sink::doris::dropped::{DroppedRows, obstacle};
 use crate::sink::doris::empty::{discard, drop_older_scratch, empty, give_dated_name, sweep};
 use crate::sink::mapping::shaper::now;
@@ -220,7 +220,8 @@ pub(in crate::pipeline) async fn advance(
     let shard = removal.shard.as_deref();
 
     if is_work_table(table) {
-        return discard(client, &table.database, &table.table).await.map(|()| None).map_err(|e| chain(&e));
+        let pipeline = claims.claimant.pipeline;
+        return discard(client, pipeline, &table.database, &table.table).await.map(|()| None).map_err(|e| chain(&e));
     }
 
     let slot = claims.claimant.slot(config, &removal.source, table);
@@ -357,7 +358,7 @@ async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, 
     {
         let copied = match heir {
             Some(heir) => {
-                let values = columns(&found.columns, Some((SHARD, Copied::Text(heir))));
+                let values = reloaded(&found.columns, Some((SHARD, Copied::Text(heir))));
                 client.sql().copy_rows(kept, (table, &values), ROWS_PER_COPY).await?
             }
             None => set_aside(client, kept, &removal.dated).await?,

@@ -4,6 +4,7 @@ use millstream_doris_sink::Mode;
 use millstream_wire::Connection;
 
 use super::add_table::{PrepareError, TablePreparer};
+use crate::checkpoint::DetachedTable;
 use crate::checkpoint::new_table::{EarlierRows, NewTable};
 use crate::key::Collations;
 use crate::name::QualifiedName;
@@ -52,14 +53,16 @@ impl TablePreparer {
     }
 
     /// Decides how the targets of a new table begin. Without any, the table begins like one that the binlog has not shown.
-    /// `is_known` says that an earlier table had its name.
+    /// `renewal` is the state of an earlier table with its name, or of the shard that was renamed to it.
     pub(super) async fn beginning(
         &self,
         (id, new): (u64, &NewTable),
         table: &TableSpec,
         routes: &[(QualifiedName, Mode)],
-        is_known: bool,
+        renewal: Option<&DetachedTable>,
     ) -> Result<Beginning, PrepareError> {
+        let is_renamed_shard = new.rows == EarlierRows::OfShard;
+        let is_known = renewal.is_some() && !is_renamed_shard;
         let mut absent = Vec::new();
         let is_renamed = matches!(new.rows, EarlierRows::InDoris(_));
         for (route, _) in routes.iter().filter(|(route, _)| table.shard(route).is_none()) {
@@ -71,6 +74,13 @@ impl TablePreparer {
         }
 
         let mut targets = beginnings(&self.config, new, table, routes, &absent)?;
+
+        // The shard may be dropped before its snapshot, and the rows that Doris keeps then need its changes.
+        let has_rows = |heir: &DetachedTable| routes.iter().all(|(route, mode)| mode.is_history() || heir.owns(route));
+        if is_renamed_shard && !table.needs_full_scan() && renewal.is_some_and(|it| it.is_heir() && has_rows(it)) {
+            return Ok(Beginning { id, targets, absent });
+        }
+
         let is_read = |(_, begins): &(_, Begins)| *begins == Begins::WithSnapshot;
         if new.end.is_some() && targets.iter().all(is_read) {
             return Err(needs_snapshot("it has lost its name before its earlier rows were read"));

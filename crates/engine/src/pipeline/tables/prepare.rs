@@ -28,7 +28,7 @@ use crate::status::Board;
 use crate::verify::kept;
 
 /// Converts an error from describing a Doris table. The cause is either a missing privilege or a cluster problem.
-fn unread(e: SinkError) -> RunError {
+pub(in crate::pipeline) fn unread(e: SinkError) -> RunError {
     if e.is_auth() { failed(e) } else { crate::sink::unanswered(e) }
 }
 
@@ -176,8 +176,7 @@ pub(crate) async fn prepare_targets(
             .get(&QualifiedName::of(&spec.schema))
             .is_some_and(|notes| notes.target(sink).has_earlier_shard_rows)
         {
-            let is_mirror = false;
-            assume_unanswered(config, client, sink, is_mirror);
+            assume_unanswered(config, client, sink);
         }
     }
 
@@ -276,9 +275,8 @@ impl Preparation<'_> {
                 let notes = prepared.notes.get_or_insert_default();
                 notes.adopt_key(sink, further_keys);
                 notes.replace(&target.sink, columns);
-                if let Some(old) = observed.table.as_ref().filter(|old| target.is_first_start && is_of_pipeline(old)) {
-                    let is_mirror = old.table.keys == [millstream_doris_sink::internal::ROW_ID];
-                    assume_unanswered(config, client, &target.sink, is_mirror);
+                if target.is_first_start && observed.table.as_ref().is_some_and(is_of_pipeline) {
+                    assume_unanswered(config, client, &target.sink);
                 }
                 tracing::info!(table = name, "filling a new table, which will replace the existing one");
             }

@@ -174,8 +174,12 @@ impl AlterTable {
 
     /// Whether the catalog shows the same columns and unique indexes after the statement.
     pub(crate) fn keeps_definition(&self) -> bool {
-        let is_neutral =
-            |it: &Clause| matches!(it, Clause::Same { .. } | Clause::ForeignKey | Clause::AddsIndex { unique: false });
+        let is_neutral = |it: &Clause| {
+            matches!(
+                it,
+                Clause::Same { .. } | Clause::ForeignKey | Clause::AddsIndex { unique: false } | Clause::Renames(_)
+            )
+        };
         !self.ignore && self.clauses.iter().all(is_neutral)
     }
 

@@ -67,6 +67,10 @@ impl Tables for Shop {
         self.all().find(|k| k.schema.database == database && k.schema.table == table)
     }
 
+    fn follows_drop(&self, known: Known<'_>) -> bool {
+        known.schema.table != "orders"
+    }
+
     fn all(&self) -> Box<dyn Iterator<Item = Known<'_>> + '_> {
         let details = &self.details;
         Box::new(self.tables.iter().map(move |(schema, index, defaults)| Known {

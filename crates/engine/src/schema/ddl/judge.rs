@@ -16,6 +16,7 @@ use crate::schema::ddl::facts::{Facts, Known, Question};
 use crate::schema::ddl::long_unique::may_add_hashes;
 use crate::schema::ddl::old_rows::unknown_offsets;
 use crate::schema::ddl::parse::Statement;
+use crate::schema::ddl::partitions::PartitionChange;
 use crate::schema::ddl::resolve::Resolver;
 use crate::schema::ddl::session::Session;
 use crate::schema::ddl::side_effects::{Rewrite, SideEffect};
@@ -35,6 +36,10 @@ pub(crate) trait Tables {
     }
     /// Whether the binlog has shown that a table has no rows. It need not be captured.
     fn is_empty(&self, _: &QualifiedName) -> bool {
+        false
+    }
+    /// Whether a DROP removes the table's rows from Doris at once.
+    fn follows_drop(&self, _: Known<'_>) -> bool {
         false
     }
 }
@@ -69,6 +74,11 @@ impl<'a> Context<'a> {
     pub(crate) fn tokens(&self) -> Tokens<'a> {
         Tokens::new(self.sql, self.session.sql_mode, self.session.mariadb)
     }
+
+    pub(crate) fn in_session_zone(&self, change: PartitionChange) -> PartitionChange {
+        let system_is_utc = false;
+        change.in_zone(self.session.fixed_offset(system_is_utc))
+    }
 }
 
 /// What a statement does to captured tables, if anything.
@@ -95,7 +105,7 @@ pub(crate) struct Effect {
 pub(crate) struct TableImpact {
     pub(crate) table: QualifiedName,
     pub(crate) what: String,
-    /// Whether the table no longer exists in the source. Its targets then stay valid, but receive no more changes.
+    /// Whether no table has the name after the statement. Its targets then stay valid, but receive no more changes.
     pub(crate) gone: bool,
     pub(crate) follow: Follow,
 }
@@ -196,32 +206,32 @@ impl<'a> Judge<'a> {
     }
 
     fn harm(&mut self, known: Known<'_>, what: String, follow: Follow) {
+        let gone = false;
+        self.lost(known, what, gone, follow);
+    }
+
+    fn lost(&mut self, known: Known<'_>, what: String, gone: bool, follow: Follow) {
         let table = known.name();
         if !self.effect.impacts.iter().any(|h| h.table == table) {
-            self.effect.impacts.push(TableImpact { table, what, gone: false, follow });
+            self.effect.impacts.push(TableImpact { table, what, gone, follow });
         }
     }
 
-    /// Handles a table that was dropped or renamed. Its name may have been reused since.
-    fn lost(&mut self, known: Known<'_>, what: String, follow: Follow) {
-        let table = known.name();
-        match self.c.facts.tables.get(&table) {
-            Some(exists) => {
-                let gone = !exists;
-                if !self.effect.impacts.iter().any(|h| h.table == table) {
-                    self.effect.impacts.push(TableImpact { table, what, gone, follow });
-                }
-            }
-            None => {
-                self.ask.tables.insert(table);
-            }
+    /// The targets of a table that exists again are not emptied: its readers keep the old rows until the new ones are there.
+    fn dropped(&mut self, verb: &str, known: Known<'_>) {
+        let exists = self.c.facts.tables.get(&known.name()).copied();
+        let may_return = self.tables.follows_drop(known);
+        if may_return && exists.is_none() {
+            self.ask.tables.insert(known.name());
+        } else {
+            self.lost(known, of_captured(verb, known), !may_return || exists == Some(false), Follow::Drop);
         }
     }
 
-    /// Handles a dropped, renamed or replaced table, if it is captured.
-    fn name_lost(&mut self, verb: &str, name: &TableName, follow: Follow) {
+    /// Handles a name that a statement takes away or gives to another table, if it is captured.
+    fn name_changed(&mut self, verb: &str, name: &TableName, is_given: bool) {
         if let Some(known) = self.captured(name) {
-            self.lost(known, of_captured(verb, known), follow);
+            self.lost(known, of_captured(verb, known), !is_given, Follow::Replace);
         }
     }
 
@@ -272,7 +282,11 @@ impl<'a> Judge<'a> {
                 }
             }
             Statement::Alter(alter) => self.alter(alter),
-            Statement::Drop(names) => names.iter().for_each(|name| self.name_lost("DROP TABLE", name, Follow::Drop)),
+            Statement::Drop(names) => {
+                for known in Vec::from_iter(names.iter().filter_map(|name| self.captured(name))) {
+                    self.dropped("DROP TABLE", known);
+                }
+            }
             Statement::Truncate(name) => {
                 self.effect.written.push(self.full(name));
                 if let Some(known) = self.captured(name) {
@@ -283,14 +297,15 @@ impl<'a> Judge<'a> {
                 let migrated = self.migrated(pairs);
                 for name in pairs.iter().flat_map(|(from, to)| [from, to]) {
                     if migrated != Some(self.full(name)) {
-                        self.name_lost("RENAME TABLE", name, Follow::Replace);
+                        let is_given = statement.gives_name(self.c.database, &self.full(name), self.tables.case());
+                        self.name_changed("RENAME TABLE", name, is_given);
                     }
                 }
             }
             Statement::DropDatabase(database) => {
                 let tables = self.tables;
                 for known in tables.all().filter(|k| tables.case().same(&k.schema.database, database)) {
-                    self.lost(known, of_captured("DROP DATABASE", known), Follow::Drop);
+                    self.dropped("DROP DATABASE", known);
                 }
             }
             Statement::Dml { verb, writes } => self.dml(verb, writes),
@@ -357,11 +372,13 @@ impl<'a> Judge<'a> {
 
     fn alter(&mut self, alter: &AlterTable) {
         for other in alter.renamed().into_iter().chain(alter.others()) {
-            self.name_lost("ALTER TABLE", other, Follow::Replace);
+            let is_given = true;
+            self.name_changed("ALTER TABLE", other, is_given);
         }
         let Some(known) = self.captured(&alter.table) else { return };
         if alter.renamed().is_some() {
-            self.lost(known, of_captured("ALTER TABLE", known), Follow::Replace);
+            let is_given = false;
+            self.name_changed("ALTER TABLE", &alter.table, is_given);
         } else {
             match self.altered(known, alter, self.c.session) {
                 Altered::Table(what, follow) => self.harm(known, what, follow),

@@ -4,6 +4,8 @@
 use millstream_binlog::internal::cursor::Name;
 use millstream_binlog::internal::head::{Head, Subject, head};
 
+use crate::config::NameCase;
+use crate::name::QualifiedName;
 use crate::schema::ddl::alter::{AlterTable, Clause, alter_table};
 use crate::schema::ddl::cursor::{Cursor, is_primary};
 use crate::schema::ddl::dml::{self, Writes};
@@ -55,6 +57,16 @@ impl Statement {
             Self::Alter(alter) => Vec::from_iter(alter.renamed().map(|to| (&alter.table, to))),
             _ => Vec::new(),
         }
+    }
+
+    /// Whether the statement ends by giving this name to a table. `database` is that of its session.
+    pub(crate) fn gives_name(&self, database: &str, table: &QualifiedName, case: NameCase) -> bool {
+        let is_it = |name: &TableName| {
+            let name = name.in_database(database);
+            case.same(&name.database, &table.database) && case.same(&name.table, &table.table)
+        };
+        let last = self.renames().into_iter().rfind(|(from, to)| is_it(from) || is_it(to));
+        last.is_some_and(|(_, to)| is_it(to))
     }
 
     /// The tables that the statement creates, drops or renames, or whose columns or rows it may change.

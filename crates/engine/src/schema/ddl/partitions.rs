@@ -1,4 +1,4 @@
-//! Parses what an ALTER TABLE does to partitions, and the values of a partition.
+//! Parses what a statement does to partitions, and the values of a partition.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,12 @@ pub(crate) enum PartitionChange {
     /// The `new` partitions take the place of the `old` ones, or follow the last one.
     Redefines {
         old: Vec<String>,
+        new: Vec<Partition>,
+    },
+    /// `PARTITION BY`, with the method and the expression as the catalog spells them.
+    Defines {
+        method: String,
+        expression: String,
         new: Vec<Partition>,
     },
     /// The table gets partitions that only the catalog can tell, or none.
@@ -54,7 +60,7 @@ pub(crate) enum Value {
 impl PartitionChange {
     /// Computes the values that depend on the session's UTC `offset`, if that is known.
     pub(crate) fn in_zone(mut self, offset: Option<i32>) -> Self {
-        let Self::Redefines { new, .. } = &mut self else { return self };
+        let (Self::Redefines { new, .. } | Self::Defines { new, .. }) = &mut self else { return self };
         for value in new.iter_mut().flat_map(|partition| &mut partition.values) {
             if let Value::LocalTime(local) = *value {
                 *value = offset.and_then(|it| local.checked_sub(it.into())).map_or(Value::Unknown, Value::Number);
@@ -80,7 +86,9 @@ pub(super) fn partition_change(mut c: Cursor<'_>) -> Option<PartitionChange> {
             definitions(&mut c).map(|new| PartitionChange::Redefines { old: Vec::new(), new })
         } else if c.take_all(&["CONVERT", "TABLE"]) {
             converted(&mut c)
-        } else if is_repartitioned(&mut c) {
+        } else if c.take_all(&["PARTITION", "BY"]) {
+            partitioning(&mut c)
+        } else if c.take_all(&["REMOVE", "PARTITIONING"]) || c.take_all(&["COALESCE", "PARTITION"]) {
             None
         } else {
             c.step()?;
@@ -90,10 +98,63 @@ pub(super) fn partition_change(mut c: Cursor<'_>) -> Option<PartitionChange> {
     }
 }
 
-fn is_repartitioned(c: &mut Cursor<'_>) -> bool {
-    c.take_all(&["PARTITION", "BY"])
-        || c.take_all(&["REMOVE", "PARTITIONING"])
-        || c.take_all(&["COALESCE", "PARTITION"])
+/// The partitions of a CREATE TABLE, if it has any.
+pub(crate) fn of_created(tokens: Tokens<'_>) -> Option<PartitionChange> {
+    partition_change(Cursor::new(tokens))
+}
+
+/// The rest of `PARTITION BY`. `None` for the methods by which Doris cannot select rows.
+fn partitioning(c: &mut Cursor<'_>) -> Option<PartitionChange> {
+    let method = ["RANGE", "LIST", "HASH"].into_iter().find(|method| c.take(method))?;
+    c.take("COLUMNS");
+    let expression = bracketed_expression(c)?;
+
+    let mut count = 1_u16;
+    if c.take("PARTITIONS") {
+        let Value::Number(number) = value(c)? else { return None };
+        count = number.try_into().ok()?;
+    }
+    if c.take_all(&["SUBPARTITION", "BY"]) {
+        while !c.is_symbol(b'(') {
+            c.step()?;
+        }
+        c.step()?;
+        if c.take("SUBPARTITIONS") {
+            c.step()?;
+        }
+    }
+
+    let numbered = |number| Partition { name: format!("p{number}"), values: Vec::new() };
+    let new = if c.is_symbol(b'(') { definitions(c)? } else { (0..count).map(numbered).collect() };
+    Some(PartitionChange::Defines { method: method.to_owned(), expression, new })
+}
+
+/// The text of the expression in brackets at the cursor, in lower case and without spaces at its own brackets.
+fn bracketed_expression(c: &mut Cursor<'_>) -> Option<String> {
+    c.take_symbol(b'(').then_some(())?;
+
+    let mut text = String::new();
+    let mut depth = 0_usize;
+    while depth > 0 || !c.take_symbol(b')') {
+        let token = c.next()?;
+        match token {
+            Token::Symbol(b'(') => depth = depth.saturating_add(1),
+            Token::Symbol(b')') => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+
+        let part = match &token {
+            Token::Word(word) => str::from_utf8(word).ok()?.to_lowercase(),
+            Token::Name(name) => crate::schema::ident::quoted(str::from_utf8(name).ok()?),
+            Token::Symbol(symbol) => char::from(*symbol).into(),
+            Token::Text(_) | Token::Bad => return None,
+        };
+        if !text.is_empty() && !text.ends_with('(') && part != "(" && part != ")" {
+            text.push(' ');
+        }
+        text.push_str(&part);
+    }
+    Some(text)
 }
 
 fn names(c: &mut Cursor<'_>) -> Option<Vec<String>> {
@@ -216,7 +277,7 @@ fn computed(function: &[u8], time: &str) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
-    use super::PartitionChange::{Drops, Empties, EmptiesAll, Redefines, Unknown};
+    use super::PartitionChange::{Defines, Drops, Empties, EmptiesAll, Redefines, Unknown};
     use super::Value::{Null, Number, Rest, Text};
     use super::*;
 
@@ -229,6 +290,9 @@ mod tests {
         let list = |names: &[&str]| names.iter().map(ToString::to_string).collect();
         let part = |name: &str, value| Partition { name: name.to_owned(), values: vec![value] };
         let split = Redefines { old: list(&["a", "b"]), new: vec![part("b", Number(9)), part("c", Rest)] };
+        let defines =
+            |method: &str, expression: &str, new| Defines { method: method.into(), expression: expression.into(), new };
+        let numbered = ["p0", "p1"].map(|name| Partition { name: name.to_owned(), values: Vec::new() }).into();
         for (clauses, expected) in [
             ("DROP PARTITION IF EXISTS P0, `p 1`", Some(Drops { names: list(&["p0", "p 1"]), if_exists: true })),
             ("ALGORITHM = INPLACE, TRUNCATE PARTITION p0", Some(Empties(list(&["p0"])))),
@@ -241,7 +305,12 @@ mod tests {
             ),
             ("ADD PARTITION PARTITIONS 2", Some(Unknown)),
             ("COALESCE PARTITION 2", Some(Unknown)),
-            ("ADD n INT PARTITION BY HASH (n)", Some(Unknown)),
+            ("ADD n INT PARTITION BY LINEAR HASH (n)", Some(Unknown)),
+            ("PARTITION BY HASH (N DIV (5)) PARTITIONS 2", Some(defines("HASH", "n div(5)", numbered))),
+            (
+                "PARTITION BY RANGE ( YEAR( `D` ) ) SUBPARTITION BY KEY (id) SUBPARTITIONS 2 (PARTITION a VALUES LESS THAN (9))",
+                Some(defines("RANGE", "year(`D`)", vec![part("a", Number(9))])),
+            ),
             ("ADD n INT COMMENT 'DROP PARTITION p0', DROP `partition`", None),
         ] {
             assert_eq!(change(clauses), expected, "{clauses}");

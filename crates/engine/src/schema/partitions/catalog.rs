@@ -40,6 +40,12 @@ impl Term {
 impl Scheme {
     /// `described` has the name and the description of each partition, in their order.
     pub(crate) fn of_catalog(method: &str, expression: &str, described: &[(&str, &str)]) -> Self {
+        let partition =
+            |(name, values): &(&str, &str)| Partition { name: name.to_lowercase(), values: described_values(values) };
+        Self::new(method, expression, described.iter().map(partition).collect())
+    }
+
+    pub(super) fn new(method: &str, expression: &str, partitions: Vec<Partition>) -> Self {
         let method = match method {
             "RANGE" | "RANGE COLUMNS" => Method::Range,
             "LIST" | "LIST COLUMNS" => Method::List,
@@ -47,10 +53,7 @@ impl Scheme {
             "SYSTEM_TIME" => Method::SystemTime,
             _ => Method::Other,
         };
-
-        let partition =
-            |(name, values): &(&str, &str)| Partition { name: name.to_lowercase(), values: described_values(values) };
-        Self { method, term: Term::parse(expression), partitions: described.iter().map(partition).collect() }
+        Self { method, term: Term::parse(expression), partitions }
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, btree_map};
 use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 use millstream_doris_sink::Mode;
 use millstream_doris_sink::internal::Conversion;
+use millstream_doris_sink::internal::LOADED_AT;
 
 use super::{ColumnHistory, DELETED_AT, Formula, Origin, Shape, keeps_values};
 use crate::config::{Config, NameCase, Rule, ShapeSection, Sink, column_names};
@@ -168,12 +169,18 @@ impl<'b> Binder<'b> {
         let mut seen = BTreeSet::new();
         let mut retired = Vec::new();
         let SourceTable { history, excluded, .. } = self.table;
+        let of_section = |section: &&'b ShapeSection| {
+            let path = section.path.as_str();
+            section.columns.iter().map(move |(name, rule)| ((path, name.to_lowercase()), rule))
+        };
+        let rules_by_name = BTreeMap::from_iter(self.sections.iter().flat_map(of_section));
+
         let names = self.sections.iter().flat_map(|section| &section.columns).map(|(name, _)| name);
         for name in names.filter(|name| seen.insert(name.to_lowercase())) {
             entries.secret.extend_from_slice(history.secrets(name));
             let [column, former] = self.covered(name);
             let applying = |section: &'b ShapeSection| {
-                let (_, rule) = section.columns.iter().find(|(other, _)| same(other, name))?;
+                let rule = *rules_by_name.get(&(section.path.as_str(), name.to_lowercase()))?;
                 let is_inherited = self.protection.is_inherited(section);
                 let is_general = !section.pattern.is_exact();
                 let is_skipped = match column.or(former) {
@@ -362,14 +369,15 @@ pub(crate) fn bind(
             table.name()
         ));
     }
-    if keep_deleted.is_some() {
-        let name = DELETED_AT.to_owned();
+    let has_load_time = sections.iter().find_map(|section| section.load_time) == Some(true);
+    let times = [(keep_deleted.is_some(), DELETED_AT, Origin::DeletedAt), (has_load_time, LOADED_AT, Origin::LoadedAt)];
+    for (_, name, origin) in times.into_iter().filter(|(is_wanted, ..)| *is_wanted) {
         let ty = ColumnType::DateTime { fsp: 6 };
-        columns.push(Column { name, ty, nullable: true, charset: Charset::Binary, collation: 63 });
-        origins.push(Origin::DeletedAt);
+        columns.push(Column { name: name.to_owned(), ty, nullable: true, charset: Charset::Binary, collation: 63 });
+        origins.push(origin);
     }
-    let is_twice = |(i, column): &(usize, &Column)| columns.iter().take(*i).any(|c| same(&c.name, &column.name));
-    if let Some((_, Column { name, .. })) = columns.iter().enumerate().find(is_twice) {
+    let mut names = BTreeSet::new();
+    if let Some(Column { name, .. }) = columns.iter().find(|column| !names.insert(column.name.to_lowercase())) {
         let table = table.name();
         return Err(format!("{table}: two columns would be named \"{name}\"; change \"rename\" or \"columns\""));
     }

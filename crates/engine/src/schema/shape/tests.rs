@@ -53,7 +53,7 @@ fn columns(shape: &Shape) -> String {
     let show = |(column, origin): (&Column, &Origin)| match origin {
         Origin::Source(_, name) => format!("{}={name}", column.name),
         Origin::Computed { formula, .. } => format!("{}={}", column.name, formula.canonical),
-        Origin::DeletedAt | Origin::RowId | Origin::Fold(_) => format!("{}=", column.name),
+        Origin::DeletedAt | Origin::LoadedAt | Origin::RowId | Origin::Fold(_) => format!("{}=", column.name),
     };
     shape.schema.columns.iter().zip(&shape.origins).map(show).collect::<Vec<_>>().join(" ")
 }

@@ -3,7 +3,7 @@
 use millstream_binlog::{Column, ColumnType, ColumnValue};
 use millstream_doris_sink::internal::mirror::{Chooser, ComparedColumn};
 use millstream_doris_sink::internal::{Conversion, ROW_ID, quote_name};
-use millstream_doris_sink::{Mode, Op, TwoPhase};
+use millstream_doris_sink::{Mode, Op};
 
 use crate::selftest::check::Check;
 use crate::selftest::context::{Context, Payload};
@@ -49,7 +49,7 @@ async fn every_type(cx: &Context<'_>) -> Verdict {
         let values = samples.iter().map(value).chain([boolean]);
         rows.push(Vec::from_iter(values.map(|value| value.unwrap_or(ColumnValue::Null))));
     }
-    send(&table, &encode(&table, Op::Create, 1, rows.iter().chain(&rows))?).await?;
+    table.cx.deliver(&encode(&table, Op::Create, 1, rows.iter().chain(&rows))?).await?;
 
     // A lookup has conditions for only some columns, so each is also tried alone.
     let deletes = encode(&table, Op::Delete, DELETES_FROM, rows.iter())?;
@@ -67,7 +67,7 @@ async fn largest(cx: &Context<'_>) -> Verdict {
     let columns = Vec::from_iter((0..12).map(|at| column(&format!("c{at}"), INT)));
     let rows = Vec::from_iter((0..=LOOKUP_ROWS).map(|n| vec![ColumnValue::Int(n); columns.len()]));
     let table = plan(cx, columns)?.create().await?;
-    send(&table, &encode(&table, Op::Create, 1, rows.iter())?).await?;
+    table.cx.deliver(&encode(&table, Op::Create, 1, rows.iter())?).await?;
 
     delete(&table, encode(&table, Op::Delete, DELETES_FROM, rows.iter().skip(1))?).await?;
     expect("the IDs after deleting all rows but the first", ids(&table).await?, [1])
@@ -84,13 +84,6 @@ fn plan<'c>(cx: &'c Context<'c>, mut columns: Vec<Column>) -> Result<Table<'c>, 
 fn encode<'r>(table: &Table<'_>, op: Op, first: i64, rows: impl Iterator<Item = &'r Row>) -> Result<Payload, Problem> {
     let change = |(seq, row): (i64, &Row)| Change::new(op, seq, row.iter().copied().chain([ColumnValue::Int(seq)]));
     table.encode(Encoding::Auto, &Vec::from_iter((first..).zip(rows).map(change)))
-}
-
-/// A mirror's loads commit in one phase, whatever `sink.delivery` is.
-async fn send(table: &Table<'_>, payload: &Payload) -> Verdict {
-    let label = table.cx.label()?;
-    table.cx.send(payload, label, TwoPhase::No).await?;
-    table.cx.visible(label).await
 }
 
 fn compared<'t>(table: &'t Table<'_>) -> Vec<(&'t str, ComparedColumn)> {
@@ -121,7 +114,7 @@ async fn delete(table: &Table<'_>, deletes: Payload) -> Verdict {
 
     let mut body = Vec::new();
     chooser.write(&mut body).map_err(unreadable)?;
-    send(table, &Payload { body: bytes::Bytes::from(body).into(), ..deletes }).await
+    table.cx.deliver(&Payload { body: bytes::Bytes::from(body).into(), ..deletes }).await
 }
 
 async fn ids(table: &Table<'_>) -> Result<Vec<i64>, Problem> {

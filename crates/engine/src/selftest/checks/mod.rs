@@ -4,6 +4,7 @@ mod alter;
 mod atomic;
 mod compression;
 mod delivery;
+mod history;
 mod layout;
 mod migrations;
 mod mirror;
@@ -25,6 +26,7 @@ pub(super) const GROUPS: &[&[Check]] = &[
     migrations::CHECKS,
     tables::CHECKS,
     layout::CHECKS,
+    history::CHECKS,
     mirror::CHECKS,
     shards::CHECKS,
     atomic::CHECKS,

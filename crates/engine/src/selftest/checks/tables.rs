@@ -73,7 +73,8 @@ async fn swap(cx: &Context<'_>) -> Verdict {
     cx.client.alter().create_rebuilt(old.name(), &new.plan, &Carried::default()).await?;
     new.describe().await?;
     new.load(&[Change::new(Op::Read, 2, [Int(2), Int(7)])]).await?;
-    cx.client.removal().replace_table(cx.database, old.name(), new.name()).await?;
+    let erases = true;
+    cx.client.removal().erasing(erases).replace_table(cx.database, old.name(), new.name()).await?;
     // The swap must drop the old table. If both tables remained, running the statement twice would swap them back.
     expect_gone(cx, new.name()).await?;
     let swapped = old.reshaped(&[column("v", INT)])?;

@@ -151,7 +151,7 @@ pub(crate) struct AttachedTarget {
     /// Whether a load of the current epoch may insert new keys, which a partial update in another load would not find.
     pub(crate) created: bool,
     /// Whether the batch holds full table scan rows, whose sequence numbers are below those of changes
-    /// ([`Sequence::next_snapshot_seq`](crate::sink::batch::sequence::Sequence::next_snapshot_seq)).
+    /// ([`Sequence::next_for_scan`](crate::sink::batch::sequence::Sequence::next_for_scan)).
     ///
     /// No load holds both kinds, because recovery identifies a load by its sequence range.
     pub(crate) has_scan_rows: bool,

@@ -55,6 +55,9 @@ const MAX_LOAD_BYTES: usize = 1 << 30;
 /// The largest load of changes for a mirror without a key. Choosing its deleted rows needs about as much memory.
 const MAX_MIRROR_LOAD_BYTES: usize = 8 << 20;
 
+/// JSON lines are written in parts of this size, while they are still in the CPU's cache.
+const WRITTEN_LINES: usize = 256 << 10;
+
 /// The size at which a batch is sealed when the epoch already has `loads` loads. It starts at `full`.
 fn load_size(full: usize, loads: usize) -> usize {
     let doublings = u32::try_from(loads.saturating_sub(SMALL_LOADS / 2) / GROWING_LOADS).unwrap_or(u32::MAX);
@@ -73,6 +76,14 @@ fn describe_origin(meta: &RowMeta<'_>) -> String {
 
 fn encoder_exited() -> RunError {
     RunError::retryable("an encoder thread exited before it finished its rows")
+}
+
+impl AttachedTarget {
+    /// Whether its rows may be encoded outside its batch, many at a time.
+    #[inline]
+    fn takes_encoded_lines(&self) -> bool {
+        matches!(self.writer, Writer::Doris { .. }) && !self.partial_updates && !self.throttle.is_limited()
+    }
 }
 
 type TablePredicate = dyn Fn(&str, &str) -> bool + Send + Sync;
@@ -291,9 +302,9 @@ impl Batcher {
         self.sequence.next_of(count)
     }
 
-    /// The next sequence number for a full scan row. It is below those of all changes.
-    pub(crate) fn next_snapshot_seq(&mut self) -> Result<i64, RunError> {
-        self.sequence.next_snapshot_seq()
+    /// Like [`Self::next_seqs`], for full scan rows. Their numbers are below those of all changes.
+    pub(crate) fn next_scan_seqs(&mut self, count: u32) -> Result<i64, RunError> {
+        self.sequence.next_for_scan(count)
     }
 
     pub(crate) const fn sequence(&self) -> &Sequence {
@@ -393,8 +404,8 @@ impl Batcher {
     }
 
     /// jsonl: whether enough lines are buffered for a write.
-    pub(crate) const fn has_full_lines(&self) -> bool {
-        self.lines.len() >= self.flush_bytes
+    pub(crate) fn has_full_lines(&self) -> bool {
+        self.lines.len() >= self.flush_bytes.min(WRITTEN_LINES) && self.pieces.is_empty()
     }
 
     /// jsonl: queues spilled lines after those already emitted.
@@ -519,13 +530,11 @@ impl Batcher {
     /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). A load can then
     /// exceed its size limit by the rows that were still in the pool.
     pub(crate) fn may_use_encoder_pool(&self, target: TargetIndex) -> bool {
-        let takes = |t: &AttachedTarget| {
-            matches!(t.writer, Writer::Doris { .. })
-                && !t.partial_updates
-                && !t.has_scan_rows
-                && !t.throttle.is_limited()
-        };
-        self.targets.get(target).is_some_and(takes)
+        self.targets.get(target).is_some_and(|t| t.takes_encoded_lines() && !t.has_scan_rows)
+    }
+
+    fn takes_encoded_lines(&self, target: TargetIndex) -> bool {
+        self.targets.get(target).is_some_and(AttachedTarget::takes_encoded_lines)
     }
 
     /// Queues the event last parsed by [`read_rows`](Self::read_rows) for background encoding.

@@ -3,11 +3,15 @@
 //! Every load adds a version to every tablet of its table. A large snapshot or backlog is therefore collected in the
 //! spill file, and sent in few large loads. Epochs do not wait for these loads, so other tables stay fresh.
 //!
-//! One load passes through one BE, and nothing tells when a backlog ends. Loads therefore start small enough to fill
-//! all slots soon, and grow only so fast that the last one takes a small part of the whole time.
+//! One load passes through one BE. Loads therefore start small enough to fill all slots soon, and are fitted to the
+//! estimated end, so that the slots finish together. The estimate can be missing or wrong, so they also grow only so fast
+//! that the last one takes a small part of the whole time.
+
+mod end;
 
 use std::collections::BTreeMap;
 
+use self::end::End;
 use super::pending::{Load, PendingLoads, Pressure, Stage};
 use super::schedule::millis;
 use crate::config::{Config, Delivery, Sink};
@@ -19,6 +23,8 @@ const MAX_WAIT: u64 = 60_000;
 const BURST_WAIT: u64 = 2_000;
 /// A table's loads have their full size once it has sent this many times that size.
 const RAMP: usize = 6;
+/// Near an estimated end, a load is still at least this fraction of its table's earlier ones.
+const LAST_LOADS: usize = 128;
 /// A table with less in its batch is too quiet to join a backlog of many tables.
 const MIN_SHARE: usize = 64 << 10;
 
@@ -77,6 +83,7 @@ pub(crate) struct Bulk {
     pub(crate) pending: PendingLoads,
     /// The unsent bytes for each slot.
     queued: usize,
+    end: End,
     pub(crate) pressure: Pressure,
 }
 
@@ -97,6 +104,7 @@ impl Bulk {
             is_backlog_logged: false,
             pending: PendingLoads::new(bytes.max(flush_bytes)),
             queued: 0,
+            end: End::default(),
             pressure: Pressure::default(),
         }
     }
@@ -120,12 +128,20 @@ impl Bulk {
 
     /// The size at which a table's rows become a load, between two transactions.
     pub(crate) fn size(&self, lane: TargetNo) -> usize {
-        let share = self.tables.get(&lane).map_or(0, |table| table.sealed / RAMP);
+        let sealed = self.tables.get(&lane).map_or(0, |table| table.sealed);
+        let share = sealed / RAMP;
         let grown = share.saturating_mul(share).checked_div(self.bytes).unwrap_or(0);
         // The disk needs space for a load in each slot, one that waits, and one that is being collected.
         let fitting = self.pending.limit().checked_div(self.pending.concurrency.saturating_add(2)).unwrap_or(0);
-        let size = grown.max(self.queued).max(self.threshold()).min(fitting).clamp(self.min_size(), self.bytes);
+        let usual = grown.max(self.queued).max(self.threshold());
+        let smallest = self.threshold().max(sealed / LAST_LOADS);
+        let size = self.end.fit(usual).max(smallest).min(fitting).clamp(self.min_size(), self.bytes);
         self.network_limit.map_or(size, |limit| size.min(limit))
+    }
+
+    /// Records how much of the snapshots or the binlog is left to read.
+    pub(crate) fn observe_unread(&mut self, unread: Option<u64>) {
+        self.end.observe(unread, self.pending.collected, self.pending.concurrency, self.threshold());
     }
 
     /// The size at which a load is sealed even inside a transaction.
@@ -268,6 +284,7 @@ impl Bulk {
 
     pub(super) fn sealed(&mut self, id: LoadId, load: Load, has_snapshot_rows: bool) {
         if let Some(table) = self.tables.get_mut(&load.lane).filter(|_| load.is_bulk) {
+            self.end.add_load(load.bytes);
             table.sealed = table.sealed.saturating_add(load.bytes);
             table.since = self.now;
             table.streamed = table.streamed.saturating_add(if has_snapshot_rows { 0 } else { load.bytes });

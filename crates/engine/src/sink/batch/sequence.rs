@@ -30,10 +30,11 @@ impl Sequence {
         self.number(self.n)
     }
 
-    /// The next number for a full scan row. It is below all numbers from [`next`](Self::next).
-    pub(crate) fn next_snapshot_seq(&mut self) -> Result<i64, RunError> {
-        self.below = self.below.saturating_add(1);
-        Ok(self.number(self.below)?.saturating_sub(HALF))
+    /// Reserves `count` numbers for full scan rows and returns the first. They are below all numbers from [`next`](Self::next).
+    pub(crate) fn next_for_scan(&mut self, count: u32) -> Result<i64, RunError> {
+        let first = self.number(self.below.saturating_add(1))?;
+        self.below = self.below.saturating_add(i64::from(count));
+        self.number(self.below).map(|_| first.saturating_sub(HALF))
     }
 
     /// Reserves `count` consecutive sequence numbers and returns the first.
@@ -92,7 +93,7 @@ mod tests {
 
     #[test]
     fn given_since_covers_exactly_the_numbers_issued() {
-        let take = |sequence: &mut Sequence| [sequence.next_snapshot_seq().unwrap(), sequence.next().unwrap()];
+        let take = |sequence: &mut Sequence| [sequence.next_for_scan(1).unwrap(), sequence.next().unwrap()];
         let mut first = Sequence::new(3);
         let mut second = Sequence::new(5);
         let before = take(&mut first);
@@ -124,7 +125,7 @@ mod tests {
         let mut new = Sequence::new(4);
         let last = old.next().unwrap();
         let change = new.next().unwrap();
-        let rows = [new.next_snapshot_seq().unwrap(), new.next_snapshot_seq().unwrap()];
+        let rows = [new.next_for_scan(1).unwrap(), new.next_for_scan(1).unwrap()];
         assert!(last < rows[0] && rows[0] < rows[1] && rows[1] < change, "{last} {rows:?} {change}");
         assert!(
             (last..rows[0]).contains(&staged_range(rows[1]).0) && (rows[1]..change).contains(&staged_range(change).0)
@@ -135,7 +136,7 @@ mod tests {
     fn an_era_ends_instead_of_running_into_the_next() {
         let mut s = Sequence { era: 1, n: HALF - 2, below: HALF - 2 };
         assert_eq!(s.next().unwrap(), (1 << 44) + HALF - 1);
-        assert_eq!(s.next_snapshot_seq().unwrap(), (1 << 44) - 1);
-        assert!(s.next().is_err() && s.next_snapshot_seq().is_err());
+        assert_eq!(s.next_for_scan(1).unwrap(), (1 << 44) - 1);
+        assert!(s.next().is_err() && s.next_for_scan(1).is_err());
     }
 }

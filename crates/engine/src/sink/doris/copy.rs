@@ -1,6 +1,6 @@
 //! Copies rows that exist only in Doris to another table, so that they survive when their table is emptied or replaced.
 
-use millstream_doris_sink::internal::{Copied, ExistingColumn, RowSet, report_copy};
+use millstream_doris_sink::internal::{Copied, ExistingColumn, LOADED_AT, RowSet, report_copy};
 use millstream_doris_sink::{DorisClient, SinkError};
 
 /// The most rows that one statement copies.
@@ -13,6 +13,15 @@ pub(crate) fn columns<'c>(
 ) -> Vec<(&'c str, Copied<'c>)> {
     let value = |name: &'c str| changed.filter(|(of, _)| *of == name).map_or(Copied::Column(name), |(_, value)| value);
     all.iter().map(|column| (&*column.name, value(&column.name))).collect()
+}
+
+/// Like [`columns`], for a copy into a target, where the rows count as loaded now.
+pub(crate) fn reloaded<'c>(
+    all: &'c [ExistingColumn],
+    changed: Option<(&str, Copied<'c>)>,
+) -> Vec<(&'c str, Copied<'c>)> {
+    let stamp = |(name, value)| (name, if name == LOADED_AT { Copied::LoadTime } else { value });
+    columns(all, changed).into_iter().map(stamp).collect()
 }
 
 /// Copies the next batch of `rows` into the archive table `dated`, which is created with the original's definition.

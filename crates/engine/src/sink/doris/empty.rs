@@ -25,21 +25,22 @@ pub(crate) async fn empty(
     table: &str,
     permit: Permit<'_>,
 ) -> Result<(), SinkError> {
-    if permit.full().is_none() {
+    let Some(full) = permit.full() else {
         return sweep(client, RowSet::new((database, table), Mode::Upsert, None), permit).await.map(drop);
-    }
+    };
 
     settle(client, database, table).await?;
     let prefix = format!("ms_empty_{:016x}_", name_hash(table));
-    match client.removal().empty_table(database, table, &prefix).await {
+    let removal = client.removal().erasing(full.erases());
+    match removal.empty_table(database, table, &prefix).await {
         Err(e) if !e.is_retryable() && !client.ownership().is_fenced() => {
             tracing::warn!(
                 table = format!("{database}.{table}"),
                 reason = chain(&e),
                 "cannot replace the table with an empty copy; using TRUNCATE"
             );
-            client.removal().drop_leftovers(database, &prefix, "").await?;
-            client.removal().truncate(database, table).await
+            removal.drop_leftovers(database, &prefix, "").await?;
+            removal.truncate(database, table).await
         }
         other => other,
     }
@@ -53,13 +54,13 @@ pub(crate) async fn empty_for_snapshot(
     table: &str,
     permit: Permit<'_>,
 ) -> Result<(), SinkError> {
-    if permit.full().is_some()
+    if let Some(full) = permit.full()
         && !client.ownership().is_fenced()
         && (client.catalog().has_rollups(database, table).await?
             || client.checks().missing_grant(database, &[Right::Create, Right::Alter]).await?.is_some())
     {
         settle(client, database, table).await?;
-        return client.removal().truncate(database, table).await;
+        return client.removal().erasing(full.erases()).truncate(database, table).await;
     }
     empty(client, database, table, permit).await
 }
@@ -110,6 +111,17 @@ pub(crate) async fn delete_key(
     session.delete(layout, key).await
 }
 
+/// Deletes the rows that meet all `terms`. A table that gets loads needs a term that limits the sequence numbers.
+pub(crate) async fn delete_where(
+    client: &DorisClient,
+    table: &QualifiedName,
+    terms: &[String],
+    _: FullPermit,
+) -> Result<(), SinkError> {
+    settle(client, &table.database, &table.table).await?;
+    client.removal().delete_where(&table.database, &table.table, terms).await
+}
+
 /// Drops the temporary tables of unfinished rebuilds of `table`, except the one named `but`. Users have never seen
 /// their rows, so no removal `Permit` is needed.
 pub(crate) async fn drop_unfinished(
@@ -120,15 +132,20 @@ pub(crate) async fn drop_unfinished(
 ) -> Result<(), SinkError> {
     let unfinished = client.catalog().tables(&table.database, &rebuild_prefix(pipeline, &table.table)).await?;
     for work_table in unfinished.iter().filter(|name| *name != but) {
-        discard(client, &table.database, work_table).await?;
+        discard(client, pipeline, &table.database, work_table).await?;
     }
     Ok(())
 }
 
 /// Removes the work table of an abandoned rebuild. Only a temporary error is returned, and `status` reports a table that
 /// remains.
-pub(crate) async fn discard(client: &DorisClient, database: &str, work_table: &str) -> Result<(), SinkError> {
-    match client.removal().discard_table(database, work_table, &abandoned_name(work_table)).await {
+pub(crate) async fn discard(
+    client: &DorisClient,
+    pipeline: u64,
+    database: &str,
+    work_table: &str,
+) -> Result<(), SinkError> {
+    match client.removal().discard_table(database, work_table, &abandoned_name(pipeline)).await {
         Err(e) if !e.is_retryable() => {
             tracing::warn!(
                 table = format!("{database}.{work_table}"),
@@ -167,7 +184,8 @@ pub(crate) async fn replace(
         report_copy(target.parts(), dated, is_permanent);
         client.removal().replace_table(database, dated, table).await?;
     }
-    client.removal().replace_table(database, table, new).await
+    let erases = matches!(old, OldTable::Dropped(permit) if permit.erases());
+    client.removal().erasing(erases).replace_table(database, table, new).await
 }
 
 /// Gives a target a dated name. Safe to repeat.

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use millstream_doris_sink::internal::NameSum;
-use millstream_doris_sink::{DorisClient, GroupCommit, Label};
+use millstream_doris_sink::{CommitOutcome, DorisClient, GroupCommit, Label};
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -40,7 +40,7 @@ use checks::schema_check::{Changed, Silence, TableRole, Watched};
 use checks::tablets::TabletMonitor;
 use commit::atomic::Group;
 use commit::publishing::Publishing;
-use commit::txn::{Labels, all_visible, is_committed, let_publish};
+use commit::txn::{Labels, all_visible, is_committed, let_publish, until_committed};
 use reporting::error_log;
 use reporting::freshness;
 use saved::load_log::LoadLog;
@@ -114,6 +114,10 @@ pub(crate) struct DorisSink {
     pub(crate) unanswered: StoredUnanswered,
     /// The tables that may upload fewer early loads than usual, each with that number.
     reduced_overlap: BTreeMap<TargetNo, usize>,
+    /// The tables with a bulk load that was saved since their early loads were last started.
+    newly_saved: BTreeSet<TargetNo>,
+    /// The tables whose early loads wait for a checkpoint, each with the start of that wait.
+    idle_early: BTreeMap<TargetNo, Instant>,
     pub(crate) flights: Flights,
     /// The last search for a deadlock, and when it began.
     job_search: Option<(Instant, AbortHandle)>,
@@ -175,6 +179,8 @@ impl DorisSink {
             loads: OpenLoads::default(),
             unanswered: StoredUnanswered::default(),
             reduced_overlap: BTreeMap::new(),
+            newly_saved: BTreeSet::new(),
+            idle_early: BTreeMap::new(),
             flights,
             job_search: None,
             sweeps: (0, Instant::now()),
@@ -228,6 +234,12 @@ impl DorisSink {
         // A postponed load is committed with the permit of a later epoch, so only an earlier permit is invalid.
         let is_permitted = targets.delivery.permit().is_some_and(|permit| permit.epoch() >= id.epoch);
         if load.is_commit_requested() || !is_permitted {
+            let lane = target.lane();
+            let is_sent =
+                matches!(load.stage, Stage::Committing(_)) && !self.unchecked.contains_key(&TableRole::Target(lane));
+            if is_sent && self.newly_saved.remove(&lane) && !self.reduced_overlap.contains_key(&lane) {
+                self.upload_after(target, id, targets);
+            }
             return Ok(false);
         }
 
@@ -255,8 +267,8 @@ impl DorisSink {
         let table = target.table.clone();
         let flights = self.flights.clone();
         let lane = target.lane();
-        let is_bulk = self.loads.get(id).is_some_and(|load| load.kind == Kind::Bulk);
-        let predecessor = self.last_label(lane).filter(|_| is_bulk && target.mode.has_unique_key());
+        let bulk_label = self.loads.get(id).filter(|load| load.kind == Kind::Bulk).map(|load| load.label);
+        let predecessor = self.last_label(lane).filter(|_| bulk_label.is_some() && target.mode.has_unique_key());
 
         let task = self.tasks.spawn(supervised(async move {
             if let Some(predecessor) = predecessor {
@@ -270,7 +282,16 @@ impl DorisSink {
                 hooks.at(Point::BeforeCommit, here).await?;
                 let name = format!("{database}.{table}");
                 let on_retry = |reason: &str| flight.refused(reason);
-                let outcome = client.sender().paced_by(&on_retry).commit(&database, txn).await;
+                let reply = client.sender().paced_by(&on_retry).commit(&database, txn);
+                // Bulk loads that end together commit one after another.
+                let outcome = match bulk_label {
+                    Some(label) => tokio::select! {
+                        biased;
+                        outcome = reply => outcome,
+                        () = Box::pin(until_committed(&client, &database, label)) => Ok(CommitOutcome::Done),
+                    },
+                    None => reply.await,
+                };
                 let outcome = outcome.map_err(|e| flight.attribute(Failed::of(&name, e)))?;
                 is_committed(&name, txn, outcome)?;
                 flight.succeeded();
@@ -468,7 +489,7 @@ impl DorisSink {
     }
 
     /// Whether any target can use two-phase commit. For one target, see [`Self::precommits`].
-    const fn uses_two_phase_commit(&self) -> bool {
+    pub(crate) const fn uses_two_phase_commit(&self) -> bool {
         matches!(self.strategy, CommitStrategy::TwoPhases(_))
     }
 

@@ -1,6 +1,6 @@
 //! Describes what a target has under one version of the settings.
 
-use millstream_doris_sink::internal::{Conversion, DorisType, Zone};
+use millstream_doris_sink::internal::{Conversion, DorisType, LOADED_AT, Zone};
 
 use crate::schema::shape::keeps_values;
 
@@ -45,8 +45,12 @@ impl ColumnDefinition {
     }
 
     /// Whether this is the column in which `keep_deleted` stores the deletion time.
-    pub(super) const fn is_mark(&self) -> bool {
-        self.source.is_none() && self.recipe.expression.is_none() && self.fold_of.is_none()
+    pub(super) fn is_mark(&self) -> bool {
+        self.source.is_none() && self.recipe.expression.is_none() && self.fold_of.is_none() && !self.is_load_time()
+    }
+
+    pub(super) fn is_load_time(&self) -> bool {
+        self.name == LOADED_AT
     }
 }
 

@@ -3,7 +3,9 @@
 
 use millstream_doris_sink::Mode;
 use millstream_doris_sink::TargetTable;
-use millstream_doris_sink::internal::{DorisType, ExistingColumn, ExistingTable, Source, TargetColumn, quote_name};
+use millstream_doris_sink::internal::{
+    DorisType, ExistingColumn, ExistingTable, LOADED_AT, ROW_ID, Source, TargetColumn, quote_name,
+};
 
 use crate::checkpoint::{Computation, Converted, NewType, Step, TableNotes};
 use crate::config::naming::column_substitute;
@@ -251,7 +253,8 @@ impl ExtraColumns {
             } else if has_column_name(&name, &planned) {
             } else if name.starts_with(SWAPPED)
                 || name.starts_with(FOLD)
-                || name == millstream_doris_sink::internal::ROW_ID
+                || name == ROW_ID
+                || name == LOADED_AT
                 || has_column_name(&name, &notes.superseded)
                 || has_column_name(&name, &substitutes)
             {

@@ -7,32 +7,29 @@
 //! | changes rows in another way | is *restated*: it gets a truncate marker and a snapshot |
 
 use super::plan::{Change, Plan, Read, TargetBefore};
-use crate::checkpoint::{FaultCause, Step};
+use crate::checkpoint::Step;
 use crate::config::Reread;
 use crate::schema::ddl::Rows;
 
 impl Change<'_> {
-    /// What the rows that a history already has will lack after the steps of its `plan`.
-    pub(crate) fn history_fault(&self, plan: &Plan) -> Option<FaultCause> {
-        if let Some(column) = &plan.lacks_values {
-            return Some(FaultCause::MissingValues(column.clone()));
-        }
-
+    /// Whether the current rows of a history differ from the source after the steps of its `plan`.
+    pub(crate) fn outdates_history(&self, plan: &Plan) -> bool {
         let had_key = !self.before.key.is_empty();
-        if had_key && self.evolution.schema.key.is_empty() {
-            return Some(FaultCause::LostKey);
+        let has_key = !self.evolution.schema.key.is_empty();
+        // Earlier updates have no delete that would cancel their old rows.
+        if plan.lacks_values.is_some() || had_key && !has_key {
+            return true;
         }
 
         let has_marker = plan.steps.iter().any(|step| matches!(step, Step::Mark(_)));
         let has_deletes = plan.steps.iter().any(|step| matches!(step, Step::AppendDeletes { .. }));
-        // A first key changes no row, and each earlier update has its delete.
-        let has_first_key = !had_key && !self.evolution.schema.key.is_empty() && !self.evolution.may_lose_rows;
         match self.evolution.rows.unconverted() {
-            Rows::Emptied if !has_marker => Some(FaultCause::MissingMarker),
-            Rows::Dropped if !has_marker && !has_deletes => Some(FaultCause::DroppedPartition),
-            Rows::Other if has_first_key => None,
-            Rows::Changed | Rows::Converted { .. } | Rows::Exchanged | Rows::Other => Some(FaultCause::Statement),
-            Rows::Same | Rows::Emptied | Rows::Dropped => None,
+            Rows::Same => false,
+            Rows::Emptied => !has_marker,
+            Rows::Dropped => !has_marker && !has_deletes,
+            // A first key changes no row, and each earlier update has its delete.
+            Rows::Other => had_key || !has_key || self.evolution.may_lose_rows,
+            Rows::Changed | Rows::Converted { .. } | Rows::Exchanged => true,
         }
     }
 

@@ -10,6 +10,7 @@ use crate::error::chain;
 use crate::name::QualifiedName;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::empty::discard;
+use crate::topology::names::pipeline_of;
 
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -41,7 +42,8 @@ pub(crate) async fn dispose(
         }
     }
 
-    while discard(client, &table.database, &table.table).await.is_err() {
+    let pipeline = pipeline_of(&table.table).unwrap_or_default();
+    while discard(client, pipeline, &table.database, &table.table).await.is_err() {
         tokio::time::sleep(PAUSE).await;
     }
     None

@@ -196,7 +196,7 @@ impl Differences {
             self.masked.push(name);
         } else if column.is_key && column.fold_of.is_some() {
             // The rebuilt table has no use for it.
-        } else if drop && !column.is_mark() {
+        } else if drop && !column.is_mark() || column.is_load_time() {
             self.steps.push(Step::Drop { name });
         } else {
             self.kept.push(name);
@@ -211,7 +211,7 @@ impl Differences {
             // The earlier rows of a history count as the first pass.
             return self.steps.push(Step::Add { name, ty: column.ty.to_string(), default: Some("0".to_owned()) });
         }
-        self.values |= !column.is_mark();
+        self.values |= !column.is_mark() && !column.is_load_time();
 
         if column.is_clear() && !column.is_one_of(withheld) {
             self.unmasked.push(name.clone());

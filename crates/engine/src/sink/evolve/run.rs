@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_doris_sink::internal::{
-    APPEND_SEQ, Carried, Copied, DorisType, ExistingColumn, ExistingTable, Model, RowSet, SHARD, Source, TableLayout,
-    TargetColumn,
+    APPEND_SEQ, Carried, Copied, DorisType, ExistingColumn, ExistingTable, LOADED_AT, Model, RowSet, SHARD, Source,
+    TableLayout, TargetColumn, load_clock,
 };
 use millstream_doris_sink::{DorisClient, Label, SinkError, TargetTable, TxnStatus};
 
@@ -102,6 +102,8 @@ pub(crate) struct StepJob {
     pub(crate) has_source_key: bool,
     /// Whether the table of an earlier rebuild may have rows that exist nowhere else.
     pub(crate) has_leftover: bool,
+    /// Whether the target may have clear text of a column that is now masked or excluded.
+    pub(crate) has_clear_text: bool,
     /// The layout for any table that the step creates. It also provides the comments of added columns.
     pub(crate) layout: TableLayout,
 }
@@ -302,6 +304,7 @@ impl StepJob {
             (APPEND_SEQ, _) => Some(sequence.to_string()),
             ("_ms_op", _) => Some("t".to_owned()),
             ("_ms_ts", _) => Some(time.to_owned()),
+            (LOADED_AT, _) => Some(load_clock::text(load_clock::now())),
             (SHARD, _) => self.destination.shard.as_deref().map(str::to_owned),
             // A NOT NULL date column, such as the partition column, needs a value. Use the date of the TRUNCATE.
             (_, Some(DorisType::Date | DorisType::DateTime { .. })) if !column.nullable => {

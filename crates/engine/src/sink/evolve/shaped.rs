@@ -15,7 +15,12 @@ pub(super) fn computed([old, new]: [&RowMapping; 2], was: &[Option<usize>]) -> V
     let is_same = |a: &Origin, b: &Origin| match (a, b) {
         (Origin::Computed { formula: a, .. }, Origin::Computed { formula: b, .. }) => a.key == b.key,
         (Origin::Fold(before), Origin::Fold(now)) => was.get(*now) == Some(&Some(*before)),
-        (a, b) => matches!((a, b), (Origin::DeletedAt, Origin::DeletedAt) | (Origin::RowId, Origin::RowId)),
+        (a, b) => matches!(
+            (a, b),
+            (Origin::DeletedAt, Origin::DeletedAt)
+                | (Origin::LoadedAt, Origin::LoadedAt)
+                | (Origin::RowId, Origin::RowId)
+        ),
     };
     let computed = new.iter().enumerate().filter(|(_, origin)| !matches!(origin, Origin::Source(..)));
 

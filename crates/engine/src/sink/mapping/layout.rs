@@ -12,7 +12,7 @@ use crate::schema::annotations::Annotation;
 const GROWTH: u64 = 2;
 
 /// The comments that the pipeline's own columns get when a table is created.
-const OWN_COMMENTS: [(&str, &str); 10] = [
+const OWN_COMMENTS: [(&str, &str); 11] = [
     ("_ms_seq", "Gives the order of the changes"),
     ("_ms_op", "r = snapshot, c = insert, u = update, d = delete, t = earlier rows are no longer current"),
     ("_ms_gtid", "GTID of the source transaction"),
@@ -23,6 +23,7 @@ const OWN_COMMENTS: [(&str, &str); 10] = [
     ("_ms_shard", "Source table of this row"),
     ("_ms_id", "Generated key, which changes when the table is rebuilt"),
     ("_ms_deleted_at", "Time at which the source deleted this row, or NULL"),
+    ("_ms_loaded_at", "Time at which millstream loaded this row, in UTC"),
 ];
 
 /// The columns that a target copies from the source.

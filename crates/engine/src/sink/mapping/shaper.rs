@@ -13,11 +13,11 @@
 use std::ops::Range;
 
 use millstream_binlog::ColumnValue;
-use millstream_doris_sink::internal::FAILED_EXPRESSION;
+use millstream_doris_sink::internal::{FAILED_EXPRESSION, load_clock};
 use millstream_doris_sink::{Op, RowMeta};
 
 use crate::clock;
-use crate::expr::{Computed, Context, Fault};
+use crate::expr::{Computed, Context, Fault, Settings};
 use crate::schema::shape::{CheckedKey, Formula, Origin, Shape};
 use crate::sink::mapping::SHAPED;
 
@@ -338,7 +338,7 @@ impl Evaluation<'_> {
             let value = match origin {
                 Origin::Source(ordinal, _) | Origin::Fold(ordinal) => Computed::copy(*ordinal),
                 Origin::Computed { formula, .. } => formula.program.compute(&mut self.context(row)).ok()?,
-                Origin::DeletedAt | Origin::RowId => return None,
+                Origin::DeletedAt | Origin::LoadedAt | Origin::RowId => return None,
             };
             parts.push((SHAPED.saturating_add(at), value));
         }
@@ -359,6 +359,7 @@ impl Evaluation<'_> {
                 }
                 Origin::DeletedAt if is_deleted => ("keep_deleted", Computed::time(self.time, &shape.settings)),
                 Origin::DeletedAt => ("keep_deleted", Ok(Computed::NULL)),
+                Origin::LoadedAt => ("load_time", Computed::time(load_clock::now(), &Settings::default())),
                 Origin::Fold(ordinal) => ("timestamp_keys", Ok(Computed::copy(*ordinal))),
                 Origin::RowId => ("sink.keyless", Ok(Computed::integer(self.sequence))),
             };

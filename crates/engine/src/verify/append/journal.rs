@@ -23,7 +23,7 @@ pub(super) struct Shape {
 }
 
 /// One load, or several adjacent loads that were merged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Load {
     pub(super) seq: (i64, i64),
     pub(super) rows: u64,
@@ -37,6 +37,9 @@ pub(super) struct Load {
     /// The number of snapshots of the target that began before this load. The target may have been truncated before
     /// each snapshot except the first.
     pub(super) fill: u32,
+    /// Whether rows were removed on purpose, so that the checksums must be taken from Doris again.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(super) is_open: bool,
 }
 
 impl Load {
@@ -45,12 +48,8 @@ impl Load {
         let kind = |load: Self| (load.shape, load.committed, load.altered, load.fill, era_of(load.seq.0));
         let rows = self.rows.saturating_add(next.rows);
         let hashes = Some(self.hashes?.wrapping_add(next.hashes?));
-        (self.committed && kind(self) == kind(next) && rows <= most_rows).then_some(Self {
-            seq: (self.seq.0, next.seq.1),
-            rows,
-            hashes,
-            ..self
-        })
+        (self.committed && !self.is_open && !next.is_open && kind(self) == kind(next) && rows <= most_rows)
+            .then_some(Self { seq: (self.seq.0, next.seq.1), rows, hashes, ..self })
     }
 }
 
@@ -84,6 +83,10 @@ pub(super) enum Line {
     Fill(String),
     /// The target no longer exists in Doris.
     Dropped(String),
+    /// The loads with any of these sequence numbers become one open load.
+    Opened(String, (i64, i64)),
+    /// What Doris has of the open load with these sequence numbers.
+    Recounted(String, (i64, i64), Load),
 }
 
 impl Journal {
@@ -101,7 +104,7 @@ impl Journal {
             }
             Line::Load(shape, seq, rows, hashes) => {
                 let History { loads, fill } = self.history(shape)?;
-                loads.push(Load { seq, rows, hashes, shape, committed: false, altered: false, fill: *fill });
+                loads.push(Load { seq, rows, hashes, shape, fill: *fill, ..Load::default() });
             }
             Line::Committed(shape, first) => {
                 self.history(shape)?.loads.iter_mut().rfind(|load| load.seq.0 == first)?.committed = true;
@@ -112,6 +115,18 @@ impl Journal {
             Line::Dropped(target) => {
                 self.targets.remove(&target);
                 self.shapes.retain(|_, shape| shape.target != target);
+            }
+            Line::Opened(target, seq) => {
+                let History { loads, fill } = self.targets.get_mut(&target)?;
+                let overlapping = loads.extract_if(.., |load| load.seq.0 <= seq.1 && seq.0 <= load.seq.1);
+                let joined = overlapping.reduce(|a, b| Load { seq: (a.seq.0.min(b.seq.0), a.seq.1.max(b.seq.1)), ..b });
+                let load = joined.unwrap_or_else(|| Load { seq, fill: *fill, ..Load::default() });
+                loads.push(Load { committed: true, is_open: true, ..load });
+            }
+            Line::Recounted(target, seq, load) => {
+                let loads = &mut self.targets.get_mut(&target)?.loads;
+                loads.remove(loads.iter().position(|it| it.is_open && it.seq == seq)?);
+                loads.extend((load.rows > 0).then_some(load));
             }
             Line::Fill(target) => {
                 let history = self.targets.entry(target).or_default();

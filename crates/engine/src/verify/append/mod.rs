@@ -1,6 +1,7 @@
 //! Verifies a history. Doris must contain each load as it was sent, and no other rows between the loads.
 
 mod journal;
+mod recount;
 mod sum;
 mod writer;
 
@@ -11,6 +12,7 @@ use millstream_doris_sink::internal::{APPEND_SEQ, DorisType};
 
 pub(crate) use journal::JournalReader;
 use journal::{History, Load};
+pub(super) use recount::{open, open_unchecked, recount};
 pub(crate) use writer::JournalWriter;
 
 use crate::checkpoint::{era_of, first_number};
@@ -56,10 +58,7 @@ struct AppendSweep<'s> {
 
 /// Verifies a target, resuming from the saved cursor.
 pub(crate) async fn sweep(context: &mut Context, described: Described, reader: &mut JournalReader) -> Result<(), Halt> {
-    let watch = context.watch(&described.subject, None).await?;
-    let kept_up_to = kept::up_to(&context.link.setup.config, &described.subject.rows_name, None);
-    let mut sweep = AppendSweep { context, described, reader, watch, kept_up_to, found: Outcome::default() };
-    sweep.watch.wait_for_loads(|mark| mark.complete).await?;
+    let mut sweep = AppendSweep::new(context, described, reader).await?;
     let loads = sweep.loads().await?;
     let most_rows = if sweep.context.options.sample.is_some() { CELL_ROWS / 100 } else { CELL_ROWS };
     let mut cells = cells(&loads, sweep.context.at_once(most_rows));
@@ -71,10 +70,21 @@ pub(crate) async fn sweep(context: &mut Context, described: Described, reader: &
         sweep.cell(&cell, settled).await?;
         sweep.settle(cell.all.seq.1, cell.all.rows).await?;
     }
-    sweep.tail(loads.last().map_or(-i64::MAX, |load| load.seq.1.saturating_add(1))).await
+
+    let end = loads.last().map_or(-i64::MAX, |load| load.seq.1.saturating_add(1));
+    sweep.tail(end).await?;
+    sweep.adopt_accepted(end).await
 }
 
-impl AppendSweep<'_> {
+impl<'s> AppendSweep<'s> {
+    /// Waits until Doris has every change that the source has now.
+    async fn new(context: &'s mut Context, described: Described, reader: &'s mut JournalReader) -> Result<Self, Halt> {
+        let mut watch = context.watch(&described.subject, None).await?;
+        watch.wait_for_loads(|mark| mark.complete).await?;
+        let kept_up_to = kept::up_to(&context.link.setup.config, &described.subject.rows_name, None);
+        Ok(Self { context, described, reader, watch, kept_up_to, found: Outcome::default() })
+    }
+
     fn begin(&self, cells: &[Cell]) {
         let unhashed = self.described.subject.plan.columns.iter().filter(|column| !is_hashed(column.doris_type));
         self.context.progress.with(|outcome, cursor| {
@@ -146,6 +156,11 @@ impl AppendSweep<'_> {
     async fn cell(&mut self, cell: &Cell, settled: Option<i64>) -> Result<(), Halt> {
         let columns = self.columns(&cell.all).unwrap_or_default();
         let mut next = cell.first.max(settled.map_or(i64::MIN, |seq| seq.saturating_add(1)));
+        if cell.all.is_open {
+            self.check_unjournaled(next, cell.all.seq.0.saturating_sub(1)).await?;
+            return self.recount(cell.all).await;
+        }
+
         let found = self.ask(&columns, (next, cell.all.seq.1)).await?;
         if found.seq == cell.all.seq && self.count(&cell.all, found, !columns.is_empty()) {
             return Ok(());
@@ -220,7 +235,7 @@ impl AppendSweep<'_> {
             core::cmp::Ordering::Greater => Kind::Extra,
         };
         self.found.findings.push(Finding {
-            bytes: Vec::new(),
+            bytes: [first, last].map(i64::to_be_bytes).concat(),
             condition: format!("{APPEND_SEQ} BETWEEN {first} AND {last}"),
             key: vec![(APPEND_SEQ.to_owned(), Some(format!("{first}..{last}")))],
             kind,
@@ -239,7 +254,9 @@ impl AppendSweep<'_> {
         self.watch.next(None).await?;
         let found = core::mem::take(&mut self.found);
         let had_findings = self.context.progress.with(|outcome, _| !outcome.findings.is_empty());
-        let is_first_difference = !had_findings && !found.findings.is_empty();
+        // Only the whole result can be compared with an accepted difference.
+        let has_accepted = self.described.subject.comparison.difference.as_ref().is_some_and(|it| it.is_accepted);
+        let is_first_difference = !had_findings && !found.findings.is_empty() && !has_accepted;
         let findings = self.context.progress.with(|outcome, cursor| {
             cursor.seq = Some(up_to);
             cursor.read = cursor.read.saturating_add(rows);

@@ -132,6 +132,12 @@ impl JournalWriter {
         self.write(false)
     }
 
+    /// Durably adds the lines of a verification task.
+    pub(crate) fn amend(&mut self, lines: &str) -> io::Result<()> {
+        self.lines.extend_from_slice(lines.as_bytes());
+        self.write(true)
+    }
+
     fn begin_fill(&mut self, target: &AttachedTarget) {
         if target.mode.is_history() && self.filling.insert(target.no) {
             self.push(&Line::Fill(target.rows_name()));

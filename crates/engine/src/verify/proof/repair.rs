@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use millstream_doris_sink::internal::verify::SinkKey;
+use millstream_doris_sink::internal::verify::{RowText, SinkKey};
 
+use super::rows::RowLedger;
 use super::steps::confirm;
 use super::{Difference, Sides};
 
@@ -15,14 +16,28 @@ const ROUNDS: usize = 5;
 /// # Errors
 /// Returns any error from `sides`.
 pub async fn repair<S: Sides>(sides: &mut S, keys: &[SinkKey]) -> Result<Vec<Difference>, S::Error> {
-    let mut differences = confirm(sides, keys).await?.1;
+    let mut differences = confirm_all(sides, keys).await?;
     for _ in 0..ROUNDS {
         if differences.is_empty() {
             break;
         }
-        sides.rewrite(&differences).await?;
+        for (number, part) in differences.chunks(sides.terms().most_rows).enumerate() {
+            if number > 0 {
+                // Take the changes since the last part, which would otherwise pile up.
+                sides.follow(&mut RowLedger::<RowText>::new(&[], &[])).await?;
+            }
+            sides.rewrite(part).await?;
+        }
         let keys: Vec<SinkKey> = differences.into_iter().map(|difference| difference.key).collect();
-        differences = confirm(sides, &keys).await?.1;
+        differences = confirm_all(sides, &keys).await?;
+    }
+    Ok(differences)
+}
+
+async fn confirm_all<S: Sides>(sides: &mut S, keys: &[SinkKey]) -> Result<Vec<Difference>, S::Error> {
+    let mut differences = Vec::new();
+    for keys in keys.chunks(sides.terms().most_rows) {
+        differences.extend(confirm(sides, keys).await?.1);
     }
     Ok(differences)
 }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::checkpoint::era_of;
 use crate::verify::proof::Difference;
 use crate::verify::report::{Finding, Kind, Point, Values, count};
+use crate::verify::subject::Subject;
 
 /// The maximum number of characters of a value in a report.
 const SHOWN: usize = 100;
@@ -52,12 +53,13 @@ pub(super) fn finding(
 }
 
 /// Formats a repair log entry: the key's rows in Doris, and the row that replaces them.
-pub(super) fn repair_line(layout: &Layout, target: &str, difference: &Difference, at: &Point) -> String {
+pub(super) fn repair_line(layout: &Layout, subject: &Subject, difference: &Difference, at: &Point) -> String {
     let old: Vec<Value> = difference.stored.iter().map(|row| Value::from_iter(layout.show_row(&row.value))).collect();
     let line = json!({
         "time": at.utc(),
         "position": at.position,
-        "target": target,
+        "target": subject.name,
+        "shard": subject.values.shard.as_deref(),
         "key": Value::from_iter(layout.show_key(&difference.key)),
         "old": old,
         "old_sequence": difference.stored.iter().map(|row| row.seq).collect::<Vec<_>>(),

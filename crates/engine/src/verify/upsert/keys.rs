@@ -159,11 +159,15 @@ pub(super) fn all_equal<'c>(columns: impl Iterator<Item = &'c Column>, values: &
     format!("({})", Vec::from_iter(terms).join(" AND "))
 }
 
-fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
+/// The condition that a quoted column has a date which does not exist.
+pub(super) fn is_invalid_date(name: &str) -> String {
+    format!("(DAYOFMONTH({name}) BETWEEN 1 AND DAYOFMONTH(LAST_DAY({name}))) IS NOT TRUE")
+}
+
+pub(super) fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
     let name = quoted(&column.name);
     let is = literal(value);
-    let or_invalid =
-        || format!("({name} = {is} OR (DAYOFMONTH({name}) BETWEEN 1 AND DAYOFMONTH(LAST_DAY({name}))) IS NOT TRUE)");
+    let or_invalid = || format!("({name} = {is} OR {})", is_invalid_date(&name));
     match (value, &column.ty) {
         (KeyValue::Text { bytes, .. }, _) => text_term(&name, bytes, column.charset),
         (KeyValue::Date(EPOCH), _) if epoch => or_invalid(),

@@ -5,12 +5,14 @@ mod equal_texts;
 mod hashed_keys;
 mod mirror;
 mod mirror_cascades;
+mod repairs;
 mod repeated_hours;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millstream_doris_sink::InvalidDate;
+use millstream_doris_sink::Mode;
+use millstream_doris_sink::internal::RowSet;
 use millstream_doris_sink::internal::verify::{Layout, RowHash, RowText, SinkKey, SinkRange, StoredRow, Sums};
 use millstream_wire::Row;
 
@@ -22,6 +24,7 @@ use crate::name::QualifiedName;
 use crate::sink::doris::empty::{delete_key, sweep_key};
 use crate::sink::mapping::shaper::now;
 use crate::sink::removal::{Archive, FullPermit, Reason, grant};
+use crate::topology::names::dropped_name;
 use crate::verify::context::{Context, YIELD_POLL};
 use crate::verify::link::Halt;
 use crate::verify::link::Link;
@@ -36,7 +39,7 @@ use crate::verify::upsert::rows::{Keyed, Rows};
 use crate::verify::upsert::scan::Scan;
 use crate::verify::upsert::{findings, keys};
 use crate::verify::watch::{HighWatermark, Watch};
-use crate::verify::{files, gaps, kept};
+use crate::verify::{gaps, kept, repair_log};
 
 /// The estimated memory for one key and row hash in a ledger.
 const HASH_BYTES: usize = 256;
@@ -60,6 +63,8 @@ pub(super) struct Live<'c> {
     hw: Option<HighWatermark>,
     /// Whether a reported difference may depend on the last read.
     decisive: bool,
+    /// Whether the last read was part of a scan, which sees only the rows of a range.
+    is_scanning: bool,
     /// The last key of the pass, if it has one.
     pub(super) end: Option<SinkKey>,
     /// Whether the first difference was found, and the main loop does not know it yet.
@@ -90,6 +95,7 @@ impl<'c> Live<'c> {
             source_keys: SourceKeys::default(),
             hw: None,
             decisive: false,
+            is_scanning: false,
             end: None,
             has_unrecorded: false,
         })
@@ -126,7 +132,8 @@ impl<'c> Live<'c> {
                 _ => self.ordered.then_some(key.0.as_slice()),
             };
             if ledger.wants(&key, order) {
-                let [before, after] = [before, after].map(|row| rows.text(row?));
+                let texts = [before, after].map(|row| rows.text(row?));
+                let [before, after] = texts.map(|text| text.filter(|text| !self.is_scanning || rows.is_in_range(text)));
                 if before.is_some() || after.is_some() {
                     ledger.apply(Change { load, key: &key, order, before, after });
                 }
@@ -154,6 +161,7 @@ impl<'c> Live<'c> {
             permit: self.permit_to_delete(),
             hw,
             lane,
+            later_chunk: None,
         };
         self.context.link.call(move |stream, loads| rewrite.enter(stream, loads)).await
     }
@@ -208,9 +216,28 @@ impl<'c> Live<'c> {
         Ok(self.context.doris.count_marked(&self.rows.layout).await?)
     }
 
+    /// Counts the rows of the range that are in the target's table of dropped rows.
+    pub(super) async fn count_dropped(&self) -> Result<u64, Halt> {
+        let client = &self.context.link.setup.client;
+        let database = &self.subject.plan.database;
+        let table = dropped_name(&self.subject.plan.table);
+        let found = client.catalog().describe_table(database, &table).await?;
+
+        let bound = found.zip(self.rows.range.as_ref()).and_then(|(found, it)| it.condition.bind(&found.columns).ok());
+        let Some(condition) = bound.map(|it| it.sql()) else { return Ok(0) };
+        let rows = RowSet::new((database, &table), Mode::Upsert, self.subject.values.shard.as_deref());
+        Ok(client.sql().count_all(rows.matching(&condition)).await?)
+    }
+
+    /// How many differences fit in memory with their rows.
+    fn rows_that_fit(&self) -> usize {
+        let widest = self.context.progress.with(|_, cursor| cursor.widest);
+        (self.context.link.room() / 8).checked_div(widest).unwrap_or(MAX_KEYS).max(1)
+    }
+
     /// Reads the source's rows with these keys. Hashed keys need [`Sides::prepare_lookups`] first.
     async fn select(&mut self, keys: &[SinkKey]) -> Result<(Vec<Row>, HighWatermark), Halt> {
-        let epoch = self.context.link.setup.encoding.invalid_date == InvalidDate::Epoch;
+        let epoch = self.context.has_epoch_dates();
         let values = Vec::from_iter(keys.iter().filter_map(|key| self.source_key(key)));
         let condition = keys::condition(&self.rows.table.schema, &values, epoch);
         self.context.source.select(&self.rows.table, &condition, &self.watch.processed).await
@@ -227,13 +254,11 @@ impl Sides for Live<'_> {
     type Error = Halt;
 
     fn terms(&self) -> Terms {
-        let room = self.context.link.room();
-        let widest = self.context.progress.with(|_, cursor| cursor.widest);
         Terms {
             ordered: self.ordered,
             kept_up_to: self.kept_up_to,
-            most_hashes: (room / HASH_BYTES).max(2),
-            most_rows: (room / 8).checked_div(widest).unwrap_or(MAX_KEYS).clamp(1, MAX_KEYS),
+            most_hashes: (self.context.link.room() / HASH_BYTES).max(2),
+            most_rows: self.rows_that_fit().min(MAX_KEYS),
         }
     }
 
@@ -277,6 +302,7 @@ impl Sides for Live<'_> {
     }
 
     fn begin_scan(&mut self, range: &SinkRange, again: bool) {
+        self.is_scanning = true;
         self.scan.begin(&mut self.rows, range, self.ordered, again);
     }
 
@@ -298,7 +324,8 @@ impl Sides for Live<'_> {
         let (rows, hw) = self.select(keys).await?;
         self.hw = Some(hw);
         self.decisive = true;
-        let rows = self.rows.selected(&rows, RowText::clone);
+        self.is_scanning = false;
+        let rows = self.rows.selected(&rows, |_, text| text.clone());
         self.shared_keys.clear();
         for row in &rows {
             let sharing = self.shared_keys.entry(row.key.clone()).or_default();
@@ -316,10 +343,11 @@ impl Sides for Live<'_> {
         }
 
         let at = self.watch.point();
-        let line = |difference| findings::repair_line(&self.rows.layout, &self.subject.name, difference, &at);
-        let lines: String = differences.iter().map(line).collect();
-        files::append(&self.context.progress.shared.dir, files::REPAIRS, &lines)
-            .map_err(|e| Halt::Final(e.to_string()))?;
+        let line = |difference| findings::repair_line(&self.rows.layout, &self.subject, difference, &at);
+        // A range may lack any number of rows, and loading those replaces nothing.
+        let logged = differences.iter().filter(|it| self.rows.range.is_none() || !it.stored.is_empty());
+        let lines = String::from_iter(logged.map(line));
+        repair_log::append(&self.context.progress.shared.dir, &lines).await.map_err(|e| Halt::Final(e.to_string()))?;
         let (read, hw) = self.select(&keys).await?;
         let stored: Vec<_> = differences.iter().flat_map(|difference| difference.stored.clone()).collect();
         self.mark_deleted(&stored, &read).await?;
@@ -353,6 +381,7 @@ impl Sides for Live<'_> {
 
     async fn decide(&mut self, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), Halt> {
         if !self.context.link.lane.is_round() {
+            Box::pin(self.make_room_for(keys.len())).await?;
             let (mut tally, mut differences) = Box::pin(self.confirm_after_rounds(keys)).await?;
             let equal = differences.extract_if(.., |it| {
                 !self.shared_keys.contains_key(&it.key) && is_only_printed_differently(&self.rows.layout, it)

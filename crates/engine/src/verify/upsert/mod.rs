@@ -5,6 +5,7 @@ mod findings;
 mod keys;
 mod live;
 mod order;
+pub(super) mod range;
 mod rewrite;
 mod rows;
 mod scan;
@@ -13,7 +14,6 @@ mod spellings;
 
 use std::sync::Arc;
 
-use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::internal::verify::{Layout, SinkKey, SinkRange};
 
 use self::shaped::ShapedRows;
@@ -26,9 +26,8 @@ use crate::snapshot::pool::TableReader;
 use crate::verify::context::{Context, Described};
 use crate::verify::gaps;
 use crate::verify::link::{Halt, Setup};
-use crate::verify::proof::{self, Sides as _};
-use crate::verify::report::{BEING_REBUILT, TOO_MANY_TO_REPAIR, count};
-use crate::verify::state::Progress;
+use crate::verify::proof;
+use crate::verify::report::{BEING_REBUILT, count};
 use live::Live;
 use rows::{Omitted, Rows};
 
@@ -47,10 +46,13 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
         rows.omitted = Omitted::None;
     }
     context.source.learn_order(&rows.table).await?;
+    if let Some(condition) = context.options.range().map_err(Halt::Final)? {
+        range::restrict(context, &described, &mut rows, &condition).await?;
+    }
     let ordered = rows.table.sql.order().is_key_order()
         && !described.subject.mapping.has_hashed_key()
         && described.subject.mapping.folds().next().is_none()
-        && keys::is_ordered(&rows.table, context.link.setup.encoding.invalid_date == InvalidDate::Epoch);
+        && keys::is_ordered(&rows.table, context.has_epoch_dates());
     let total = context.doris.count(&rows.layout, &SinkRange::default()).await?;
     let bounds = bounds(context, &mut rows, total, ordered).await?;
     let progress = context.progress.clone();
@@ -97,9 +99,11 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     live.record_findings().await;
     let marked = live.count_marked().await?;
     if options.repair {
-        Box::pin(repair(&mut live, &progress, &described.subject.name)).await?;
+        Box::pin(live.repair_findings()).await?;
     }
+    let dropped = if options.condition.is_some() { live.count_dropped().await? } else { 0 };
     progress.with(|outcome, _| {
+        outcome.dropped = dropped;
         outcome.tally.kept = outcome.tally.kept.saturating_add(marked);
         outcome.is_inconclusive = may_omit_rows && outcome.tally.omitted > 0 || !outcome.columns_left_out.is_empty();
     });
@@ -217,7 +221,7 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
     let source = &QualifiedName::of(schema);
     let sink = &QualifiedName::new(&subject.plan.database, &subject.plan.table);
     let retention = Retention::of(&setup.config.layout(source, sink, setup.case), &subject.mapping);
-    Ok(Rows { shaped, table, defaults, layout, omitted, retention, converted, trailing })
+    Ok(Rows { shaped, table, defaults, layout, omitted, retention, converted, trailing, range: None })
 }
 
 /// Chooses cell boundaries that give cells of similar size. Correctness does not depend on the choice.
@@ -230,34 +234,4 @@ async fn bounds(context: &mut Context, rows: &mut Rows, total: u64, ordered: boo
     let mut bounds = if total > size { context.doris.bounds(&rows.layout, size).await? } else { Vec::new() };
     bounds.retain(|key| !ordered || keys::bound(&rows.table, &mut rows.layout, key).is_some());
     Ok(bounds)
-}
-
-async fn repair(live: &mut Live<'_>, progress: &Progress, target: &str) -> Result<(), Halt> {
-    let keys: Vec<SinkKey> = progress.with(|outcome, _| {
-        if outcome.is_beyond_repair() {
-            outcome.not_repaired = Some(TOO_MANY_TO_REPAIR.to_owned());
-            return Vec::new();
-        }
-        let open =
-            outcome.findings.iter().filter(|found| !found.repaired && !found.foreign && found.rows_expected <= 1);
-        open.map(|found| SinkKey(found.bytes.clone())).collect()
-    });
-    live.prepare_lookups(&keys).await?;
-    for keys in keys.chunks(live.terms().most_rows) {
-        // Save the findings before repairing them, so that a crash cannot hide a difference.
-        progress.shared.save();
-        let left = proof::repair(live, keys).await?;
-        let healed: Vec<&Vec<u8>> =
-            keys.iter().filter(|key| left.iter().all(|d| d.key != **key)).map(|key| &key.0).collect();
-        progress.with(|outcome, _| {
-            outcome.findings.iter_mut().for_each(|found| found.repaired |= healed.contains(&&found.bytes))
-        });
-        tracing::warn!(
-            table = target,
-            repaired = healed.len(),
-            not_repaired = left.len(),
-            "verification rewrote rows that differed from the source"
-        );
-    }
-    Ok(())
 }

@@ -11,6 +11,7 @@ use crate::dispatch::BufferedRow;
 use crate::dispatch::Dispatcher;
 use crate::dispatch::verify::{Lane, Tap};
 use crate::error::RunError;
+use crate::merge::ChunkId;
 use crate::sink::removal::FullPermit;
 use crate::verify::link::Loads;
 use crate::verify::link::Stream;
@@ -26,6 +27,8 @@ pub(super) struct Rewrite {
     pub(super) repair: Option<Repair<BufferedRow>>,
     pub(super) hw: HighWatermark,
     pub(super) lane: Lane,
+    /// The first chunk that was opened after the source was read.
+    pub(super) later_chunk: Option<ChunkId>,
     /// Required to delete rows that the source lacks.
     pub(super) permit: Option<FullPermit>,
     /// The rows found in Doris for each key.
@@ -37,9 +40,12 @@ impl Rewrite {
     /// lack a change or the rows may be stale.
     pub(super) fn enter(&mut self, stream: &mut Stream<'_>, loads: &mut Loads) -> Result<Option<bool>, RunError> {
         let is_due = self.hw.is_passed(stream, &self.subject) && stream.has_room;
-        let has_repairs = self.lane.is_round() && self.repair.as_ref().is_some_and(|repair| !repair.is_empty());
-        let histories =
-            if has_repairs { stream.dispatcher.histories_of_witness(self.subject.index) } else { Some(Vec::new()) };
+        let later = *self.later_chunk.get_or_insert_with(|| stream.dispatcher.merge().next_chunk());
+        let histories = if self.repair.as_ref().is_some_and(|repair| !repair.is_empty()) {
+            stream.dispatcher.histories_of_witness(self.subject.index, self.lane.is_round(), later)
+        } else {
+            Some(Vec::new())
+        };
         let is_due = is_due && histories.is_some();
         let histories = histories.unwrap_or_default();
 
@@ -82,7 +88,7 @@ impl Rewrite {
                 let stored = self.stored.get(&key).and_then(|rows| rows.first());
                 let old = stored.map(|stored| keys::old_values(&self.subject, layout, stored));
                 let old = old.as_ref().map(|old| keys::as_row(old));
-                stream.dispatcher.append_cascade(*history, [old.as_deref(), row.as_deref()], number, bytes)?;
+                stream.dispatcher.append_correction(*history, [old.as_deref(), row.as_deref()], number, bytes)?;
             }
             if row.is_none() && self.permit.is_none() {
                 continue;

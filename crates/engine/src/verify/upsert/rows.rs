@@ -9,14 +9,23 @@ use millstream_wire::{Row, Value};
 use super::keys;
 use super::shaped::ShapedRows;
 use crate::dispatch::verify::{Tapped, TappedRow};
+use crate::expr::condition::Condition;
 use crate::key::KeyValue;
 use crate::schema::default::ColumnDefault;
 use crate::schema::exact::labels;
 use crate::sink::mapping::periods::Retention;
 use crate::sink::mapping::shaper::now;
 use crate::snapshot::pool::TableReader;
-use crate::snapshot::values::select_values;
+use crate::snapshot::values::convert;
 use crate::verify::proof::{LoadNo, SourceRow};
+
+/// The condition of `verify --where`.
+#[derive(Clone)]
+pub(super) struct Range {
+    pub(super) condition: Condition,
+    /// Its statements read only the range.
+    pub(super) table: Arc<TableReader>,
+}
 
 /// Which rows the snapshot has skipped.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +57,8 @@ pub(super) struct Rows {
     pub(super) converted: Vec<usize>,
     /// The number of values in a result row after the `converted` texts: 1 with a snapshot filter, otherwise 0.
     pub(super) trailing: usize,
+    /// Set if scans read only some of the rows.
+    pub(super) range: Option<Range>,
 }
 
 /// The columns whose text millstream derives from its own metadata: ENUM, SET, and text that is not in UTF-8. `verify`
@@ -77,18 +88,20 @@ fn has_unconverted(value: ColumnValue<'_>, converted: &[u8]) -> bool {
 /// The values of a selected row, with the server's text for the `converted` columns.
 fn values<'r>(schema: &'r TableSchema, row: &'r Row, converted: &[usize], trailing: usize) -> Vec<ColumnValue<'r>> {
     let mut values = Vec::with_capacity(schema.columns.len());
-    for value in select_values(schema, row) {
-        values.push(value.unwrap_or(ColumnValue::Null));
+    let mut selected = row.values();
+    for (column, value) in schema.columns.iter().zip(&mut selected) {
+        values.push(value.ok().and_then(|value| convert(column, value)).unwrap_or(ColumnValue::Null));
     }
-    if !converted.is_empty() {
-        let first = row.values().count().saturating_sub(trailing).saturating_sub(converted.len());
-        for (ordinal, text) in converted.iter().zip(row.values().skip(first)) {
-            // The server returns NULL for a converted text that exceeds `max_allowed_packet`.
-            if let (Some(value), Ok(Value::Bytes(bytes))) = (values.get_mut(*ordinal), text)
-                && !has_unconverted(*value, bytes)
-            {
-                *value = ColumnValue::Text { bytes, charset: Charset::Utf8mb4 };
-            }
+
+    // Collation weights can precede the texts.
+    let weights = row.columns().len().saturating_sub(schema.columns.len());
+    let weights = weights.saturating_sub(trailing).saturating_sub(converted.len());
+    for (ordinal, text) in converted.iter().zip(selected.skip(weights)) {
+        // The server returns NULL for a converted text that exceeds `max_allowed_packet`.
+        if let (Some(value), Ok(Value::Bytes(bytes))) = (values.get_mut(*ordinal), text)
+            && !has_unconverted(*value, bytes)
+        {
+            *value = ColumnValue::Text { bytes, charset: Charset::Utf8mb4 };
         }
     }
     values
@@ -139,7 +152,11 @@ impl Rows {
     }
 
     /// Returns the rows that pass the target's filter, with their text mapped by `keep`.
-    pub(super) fn selected<V>(&mut self, rows: &[Row], mut keep: impl FnMut(&RowText) -> V) -> Vec<SourceRow<V>> {
+    pub(super) fn selected<V>(
+        &mut self,
+        rows: &[Row],
+        mut keep: impl FnMut(&Self, &RowText) -> V,
+    ) -> Vec<SourceRow<V>> {
         let mut text = RowText::default();
         let now = now();
         let one = |row: &Row| {
@@ -159,20 +176,33 @@ impl Rows {
             let optional = optional || self.retention.as_ref().is_some_and(is_expired);
             Some(SourceRow {
                 key: key(&mut self.layout, self.shaped.as_ref(), |ordinal| values.get(ordinal).copied()),
-                value: keep(&text),
+                value: keep(self, &text),
                 optional,
             })
         };
         rows.iter().filter_map(one).collect()
     }
 
-    /// Like [`selected`](Self::selected), with the hash of each row.
-    pub(super) fn hashed(&mut self, rows: &[Row]) -> Vec<SourceRow<RowHash>> {
+    /// Returns the rows of a scan, each with its hash. Also returns how many rows the target's filter has rejected.
+    pub(super) fn hashed(&mut self, rows: &[Row]) -> (Vec<SourceRow<RowHash>>, usize) {
         let mut hasher = RowHasher::default();
-        let selected = self.selected(rows, |text| hasher.add(text));
+        let selected = self.selected(rows, |rows, text| rows.is_in_range(text).then(|| hasher.add(text)));
+        let filtered = rows.len().saturating_sub(selected.len());
 
-        let with_hash = |(SourceRow { key, optional, value: () }, value)| SourceRow { key, value, optional };
-        selected.into_iter().zip(hasher.finish()).map(with_hash).collect()
+        let in_range = selected.into_iter().filter(|row| row.value.is_some());
+        let with_hash = |(SourceRow { key, optional, .. }, value)| SourceRow { key, value, optional };
+        (in_range.zip(hasher.finish()).map(with_hash).collect(), filtered)
+    }
+
+    /// The statements for scans.
+    pub(super) fn scanned(&self) -> &Arc<TableReader> {
+        self.range.as_ref().map_or(&self.table, |range| &range.table)
+    }
+
+    /// Whether a scan sees this row. A row with unknown values counts, so that its key is looked up.
+    pub(super) fn is_in_range(&self, row: &RowText) -> bool {
+        let holds = |range: &Range| range.condition.holds(|column| self.layout.stored_text(row, column));
+        self.range.as_ref().is_none_or(|range| holds(range) || !row.is_whole())
     }
 
     /// Returns the text of a row from the stream, or `None` if the row does not match the target's filter.

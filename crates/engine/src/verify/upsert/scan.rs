@@ -77,18 +77,20 @@ impl Scan {
         let fitting = (context.link.room() / 5).checked_div(self.row_bytes).map_or(u64::MAX, count);
         let most = context.at_once(setup.config.snapshot.chunk_rows.min(fitting));
         Ok(if rows.table.is_whole() {
-            let begin = || context.source.full_scan(Arc::clone(&rows.table), most, processed.clone());
+            let begin = || context.source.full_scan(Arc::clone(rows.scanned()), most, processed.clone());
             let piece = self.pieces.get_or_insert_with(begin).recv().await;
             let (read, hw) = piece.ok_or_else(|| Halt::Away("the full table scan ended unexpectedly".to_owned()))??;
             (read, hw.is_none().then_some(Reach::Start), hw)
         } else {
+            // A row can leave a range without a delete.
+            let is_checked = !self.again && rows.range.is_none();
             if self.stage == Stage::New
-                && !self.again
+                && is_checked
                 && let Some((key, row)) = context.source.last_row(&rows.table, &self.range, processed).await?
             {
                 self.expected.add(key, rows.key(&row));
             }
-            self.chunk(context, rows, most, !self.again && fitting >= LOOK_AHEAD_FROM, processed).await?
+            self.chunk(context, rows, most, is_checked && fitting >= LOOK_AHEAD_FROM, processed).await?
         })
     }
 
@@ -102,13 +104,14 @@ impl Scan {
         let number = count(read.len());
         let widest = read.iter().map(|row| row.packet().len()).max();
         rows.layout.take_bad_values();
-        let selected = rows.hashed(&read);
+        let (selected, filtered) = rows.hashed(&read);
         let bad_values = rows.layout.take_bad_values();
         let rows = selected;
         let last = reach.is_none();
         self.stage = if last { Stage::Read } else { Stage::Reading };
         context.progress.with(|outcome, cursor| {
             outcome.bad_values = outcome.bad_values.saturating_add(if self.again { 0 } else { bad_values });
+            outcome.filtered = outcome.filtered.saturating_add(if self.again { 0 } else { count(filtered) });
             cursor.read = cursor.read.saturating_add(count(rows.len()));
             cursor.expected = cursor.expected.saturating_add(if self.again { count(rows.len()) } else { 0 });
             cursor.widest = cursor.widest.max(widest.unwrap_or(0));
@@ -128,7 +131,11 @@ impl Scan {
     ) -> Result<Read, Halt> {
         let mut tries = 0;
         let (read, next, hw) = loop {
-            match context.source.chunk(&rows.table, &self.range, (most >> tries).max(1), looks_ahead, processed).await {
+            match context
+                .source
+                .chunk(rows.scanned(), &self.range, (most >> tries).max(1), looks_ahead, processed)
+                .await
+            {
                 Err(Halt::Away(_)) if tries < TRIES => tokio::time::sleep(Duration::from_millis(50 << tries)).await,
                 read => break read?,
             }

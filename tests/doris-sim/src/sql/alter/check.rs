@@ -28,7 +28,7 @@ pub(super) fn clauses(
 ) -> Result<Vec<Clause>, Fail> {
     let release = shared.release();
     let schema = shared.world().table(db, table).map(|t| t.schema.clone());
-    let check = Check { release, rules: Rules::of_alter(&shared.opts, session), db, table, schema };
+    let check = Check { release, rules: Rules::of_alter(shared.opts(), session), db, table, schema };
     let mut changes = Vec::new();
     for clause in clauses {
         check.clause(shared, clause, &mut changes)?;

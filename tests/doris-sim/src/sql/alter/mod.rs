@@ -285,7 +285,7 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
     let has_rollup = shared.standing(&name.table, |f| (*f == Fault::ListedRollup).then_some(())).is_some();
     let context = AlterContext { release, table, takes, has_rollup, now: shared.clock.now_ms() };
     in_db(shared, &db_name, |db, ids| match &clauses[0] {
-        Written::RenameColumn(column, to) => db.rename_column(&shared.opts, table.1, column, to),
+        Written::RenameColumn(column, to) => db.rename_column(shared.opts(), table.1, column, to),
         Written::Rename(to) => db.rename(table.1, to),
         Written::Replace { with, properties, force } => {
             db.replace(release, table.1, with, check::swaps(properties)?, *force)
@@ -293,6 +293,9 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
         Written::Comment(text) => db.comment(table.1, text),
         Written::ColumnComment(..) => {
             let comment = |clause: &Written| match clause {
+                Written::ColumnComment(column, text) if shared.opts().is_4_1() => {
+                    Some((column.clone(), super::lex::unescaped(text)))
+                }
                 Written::ColumnComment(column, text) => Some((column.clone(), text.clone())),
                 _ => None,
             };

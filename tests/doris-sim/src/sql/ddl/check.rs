@@ -17,6 +17,7 @@ use crate::types::{ColType, Form, Nested};
 pub(crate) struct Rules {
     pub(super) release: Release,
     pub(super) is_2_1_0: bool,
+    pub(super) is_4_1: bool,
     pub(super) names: Names,
     pub(super) types: Types,
 }
@@ -29,6 +30,7 @@ impl Rules {
         Self {
             release,
             is_2_1_0: options.is_2_1_0(),
+            is_4_1: options.is_4_1(),
             names,
             types: Types { release, decimal256: on("enable_decimal256") },
         }
@@ -235,6 +237,9 @@ impl Rules {
     fn cluster(self, d: &Definition, model: Model, keys: &[String]) -> Result<(), Fail> {
         if d.cluster.is_empty() {
             return Ok(());
+        }
+        if d.has_order_by != self.is_4_1 {
+            return Err(self.refused("the simulator takes ORDER BY only in 4.1, and CLUSTER BY only before"));
         }
         if model != Model::Unique {
             return Err(self.refused("Cluster keys only support unique keys table"));

@@ -17,6 +17,8 @@ pub(crate) struct Definition {
     /// UNIQUE KEY or DUPLICATE KEY with its columns.
     pub(super) keys: Option<(Model, Vec<String>)>,
     pub(super) cluster: Vec<String>,
+    /// Whether the sort key is written as in 4.1.
+    pub(super) has_order_by: bool,
     pub(super) comment: String,
     pub(super) partitioning: Option<WrittenPartitioning>,
     pub(super) distribution: Option<Distribution>,
@@ -122,7 +124,8 @@ pub(crate) fn definition(p: &mut Parser) -> Result<Definition, String> {
     } else {
         None
     };
-    let cluster = if keys.is_some() && p.words("CLUSTER BY") { names(p)? } else { Vec::new() };
+    let has_order_by = keys.is_some() && p.words("ORDER BY");
+    let cluster = if has_order_by || keys.is_some() && p.words("CLUSTER BY") { names(p)? } else { Vec::new() };
     let comment = comment(p, unescaped)?;
     let partitioning = partitioning(p)?;
     let distribution = distribution(p)?;
@@ -138,6 +141,7 @@ pub(crate) fn definition(p: &mut Parser) -> Result<Definition, String> {
         engine,
         keys,
         cluster,
+        has_order_by,
         comment,
         partitioning,
         distribution,

@@ -27,7 +27,7 @@ pub(super) fn create_database(
     properties: Vec<(String, String)>,
 ) -> Result<Outcome, Fail> {
     let release = shared.release();
-    Rules::new(&shared.opts, session).names.database(name)?;
+    Rules::new(shared.opts(), session).names.database(name)?;
     needs_database(shared, session, Privileges::CREATE, name)?;
     let mut world = lock(&shared.world);
     if world.create_db(name)
@@ -56,7 +56,7 @@ pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -
     let release = shared.release();
     let refused = |code, text: String| Err(sql_error(release, Planner::Tables, code, text));
     let db = database(shared, session, Planner::Tables, d.table.db.as_deref())?;
-    let rules = Rules::new(&shared.opts, session);
+    let rules = Rules::new(shared.opts(), session);
     rules.named(d)?;
     let on = On::Table(&db, &d.table.table);
     needs(shared, session, Planner::Tables, (Privileges::CREATE, "CREATE"), on)?;
@@ -75,7 +75,7 @@ pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -
         (Ok(made), Some(false)) => made,
     };
     let usage = Privileges::of(&[Privilege::Admin, Privilege::Usage]);
-    if shared.opts.cloud && !world.accounts.may(&session.who, usage, On::StorageVault(STORAGE_VAULT)) {
+    if shared.opts().cloud && !world.accounts.may(&session.who, usage, On::StorageVault(STORAGE_VAULT)) {
         let user = &session.who.name;
         return Err(
             rules.refused(format!("USAGE denied to user '{user}'@'{ADDRESS}' for storage vault '{STORAGE_VAULT}'"))

@@ -227,7 +227,9 @@ impl Properties {
         {
             let formats: &[&str] =
                 if self.rules.release >= Release::V4_0 { &["v1", "v2", "v3"] } else { &["v1", "v2"] };
-            if known(&format, formats) {
+            if self.rules.is_4_1 && known(&format, &["v1"]) {
+                return self.refuse("Inverted index V1 is deprecated and no longer allowed".to_owned());
+            } else if known(&format, formats) {
                 self.keep("inverted_index_storage_format", format.to_ascii_uppercase());
             } else if !known(&format, &["default"]) {
                 return self.refuse(format!("unknown inverted index storage format: {format}"));

@@ -2,8 +2,7 @@
 
 use super::super::cell::Cell;
 use super::super::kind::Feature::{Filter, Mask, Shard};
-use super::super::table::Step::BeforeEvent;
-use super::{Event, follow_drops, in_history, settings, source};
+use super::{Event, follow_drops, settings, source};
 
 pub(super) const EVENTS: &[Event] = &[
     source("add_index", |cell| alter(cell, "ADD INDEX (a), COMMENT 'indexed'")),
@@ -40,7 +39,6 @@ pub(super) const EVENTS: &[Event] = &[
         }
     }),
     source("repair_table", |cell| {
-        in_history(cell, |leeway| leeway.may_differ("a", BeforeEvent));
         format!(
             "SET sql_log_bin = 0; UPDATE {0} SET a = a + 1; SET sql_log_bin = 1; REPAIR TABLE {0};\n",
             cell.subject()

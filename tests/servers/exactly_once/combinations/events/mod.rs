@@ -8,7 +8,6 @@ mod tables;
 
 use super::cell::Cell;
 use super::kind::Kind;
-use super::oracle::Leeway;
 
 pub(super) struct Event {
     pub(super) name: &'static str,
@@ -43,6 +42,10 @@ pub(super) enum Action {
     SwitchOver,
     /// A scheduler asks `wait` and `ms_freshness` whether the data is complete.
     Wait,
+    /// A row is deleted in the source, and erased after the recovery.
+    Erase,
+    /// After the recovery, a row is damaged in Doris, and `verify --where` must repair it.
+    RepairRange,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,7 +82,7 @@ impl Event {
     /// The name of the event's group. Events in the same group can share a pipeline.
     pub(super) const fn group(&self) -> &'static str {
         match self.action {
-            Action::Source(_) | Action::Doris(_) | Action::Resync(_) => "tables",
+            Action::Source(_) | Action::Doris(_) | Action::Resync(_) | Action::Erase | Action::RepairRange => "tables",
             Action::Settings(_) | Action::EditAndUndo(_) => "settings",
             Action::Restart(_) | Action::RotatePasswords | Action::SwitchOver | Action::Restore | Action::Wait => {
                 self.name
@@ -102,11 +105,4 @@ fn follow_drops(cell: &mut Cell) {
 
 fn keep_drops(cell: &mut Cell) {
     cell.settings.drops = Some("keep");
-}
-
-/// Allows differences in the test case's first table if it has an append target, whose old rows never change.
-fn in_history(cell: &mut Cell, grant: impl FnOnce(&mut Leeway)) {
-    if cell.is_append() {
-        grant(&mut cell.subject().leeway);
-    }
 }

@@ -1,12 +1,13 @@
 //! What an operator does to Doris, to the source servers or to the process.
 
-use super::super::kind::Feature::Never;
+use super::super::kind::Feature::{BadValue, History, Never};
 use super::{Action, Event, Restart};
 
 pub(super) const EVENTS: &[Event] = &[
     Event::new("doris_drop_table", Action::Doris(|target| format!("DROP TABLE {target}"))),
     Event::new("doris_drop_column", Action::Doris(|target| format!("ALTER TABLE {target} DROP COLUMN a"))),
-    Event::new("doris_restore", Action::Restore).only(|kind| !kind.has(Never)),
+    // The backup needs a successful `wait`, which the gap of a bad value prevents.
+    Event::new("doris_restore", Action::Restore).only(|kind| !kind.has(Never) && !kind.has(BadValue)),
     Event::new("resync", Action::Resync("")),
     Event::new("resync_sweep", Action::Resync("--sweep")),
     Event::new("resync_rebuild", Action::Resync("--rebuild")),
@@ -18,4 +19,7 @@ pub(super) const EVENTS: &[Event] = &[
     Event::new("rotate_passwords", Action::RotatePasswords),
     Event::new("switchover", Action::SwitchOver),
     Event::new("wait", Action::Wait),
+    Event::new("erase", Action::Erase),
+    Event::new("repair_range", Action::RepairRange)
+        .only(|kind| !(kind.has(Never) || kind.has(History) || kind.lacks_key())),
 ];

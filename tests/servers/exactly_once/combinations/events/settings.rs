@@ -4,8 +4,7 @@ use super::super::cell::Cell;
 use super::super::kind::Feature::{
     self, Filter, History, KeepDeleted, Keyless, Mask, Minimal, Never, Partitioned, Shard,
 };
-use super::super::oracle::Leeway;
-use super::super::table::Step::{AfterEvent, BeforeEvent};
+use super::super::table::Step::AfterEvent;
 use super::{Action, Event, Restart};
 
 pub(super) const EVENTS: &[Event] = &[
@@ -30,42 +29,19 @@ pub(super) const EVENTS: &[Event] = &[
     })
     .only(|kind| kind.has(Shard)),
     change("add_exclude", |cell| cell.settings.excludes = true),
-    change("remove_exclude", |cell| {
-        cell.settings.excludes = false;
-        differs(cell, "note");
-    })
-    .after(|cell| cell.settings.excludes = true),
-    change("add_computed", |cell| {
-        cell.settings.computes = true;
-        differs(cell, "twice");
-    })
-    .only(|kind| !kind.has(Minimal)),
+    change("remove_exclude", |cell| cell.settings.excludes = false).after(|cell| cell.settings.excludes = true),
+    change("add_computed", |cell| cell.settings.computes = true).only(|kind| !kind.has(Minimal)),
     change("remove_computed", |cell| cell.settings.computes = false)
         .after(|cell| cell.settings.computes = true)
         .only(|kind| !kind.has(Minimal)),
-    change("set_rename", |cell| {
-        cell.settings.renames = true;
-        // A merged table gains a column with the new name; its old column is not renamed.
-        if cell.has(Shard) {
-            differs(cell, "amount");
-        }
-    }),
-    change("set_types", |cell| {
-        cell.settings.maps_types = true;
-        differs(cell, "big");
-    }),
+    change("set_rename", |cell| cell.settings.renames = true),
+    // The start rejects another kind of type for a merged table.
+    change("set_types", |cell| cell.settings.maps_types = true).only(|kind| !kind.has(Shard)),
+    change("toggle_load_time", |cell| cell.settings.has_load_time ^= true),
     change("toggle_filter", toggle_filter).only(|kind| !kind.has(Minimal)),
-    change("set_filter", |cell| {
-        cell.settings.rejected_flag = 2;
-        has_other_rows(cell);
-    })
-    .only(|kind| kind.has(Filter)),
+    change("set_filter", |cell| cell.settings.rejected_flag = 2).only(|kind| kind.has(Filter)),
     change("toggle_mask", toggle_mask).after(without_secrets),
-    change("set_mask", |cell| {
-        cell.settings.mask_tail = 2;
-        differs(cell, "phone");
-    })
-    .only(|kind| kind.has(Mask)),
+    change("set_mask", |cell| cell.settings.mask_tail = 2).only(|kind| kind.has(Mask)),
     change("toggle_keep_deleted", |cell| toggle(cell, KeepDeleted)).only(|kind| kind.toggled(KeepDeleted).is_valid()),
     // A merged table is never rebuilt.
     change("toggle_partition", |cell| toggle(cell, Partitioned))
@@ -78,29 +54,11 @@ const fn change(name: &'static str, edit: fn(&mut Cell)) -> Event {
     Event::new(name, Action::Settings(edit))
 }
 
-fn grant(cell: &mut Cell, applies: bool, grant: impl Fn(&mut Leeway)) {
-    cell.tables.iter_mut().filter(|_| applies).for_each(|table| grant(&mut table.leeway));
-}
-
-/// New settings apply only to the later rows of a history without a key.
-fn is_unrestated(cell: &Cell) -> bool {
-    cell.is_append() && cell.settings.kind.lacks_key()
-}
-
-fn differs(cell: &mut Cell, column: &'static str) {
-    grant(cell, is_unrestated(cell), |leeway| leeway.may_differ(column, BeforeEvent));
-}
-
-fn has_other_rows(cell: &mut Cell) {
-    grant(cell, is_unrestated(cell), |leeway| {
-        leeway.may_keep(BeforeEvent);
-        leeway.may_lack(BeforeEvent);
-    });
-}
-
 /// Without snapshots, a new target gets only later changes.
 fn starts_again(cell: &mut Cell) {
-    grant(cell, cell.has(Never), |leeway| leeway.may_lack(AfterEvent));
+    if cell.has(Never) {
+        cell.tables.iter_mut().for_each(|table| table.leeway.may_lack(AfterEvent));
+    }
 }
 
 fn route_to(cell: &mut Cell, routes: &[&'static str]) {
@@ -114,7 +72,6 @@ fn toggle(cell: &mut Cell, feature: Feature) {
 
 pub(super) fn toggle_filter(cell: &mut Cell) {
     toggle(cell, Filter);
-    has_other_rows(cell);
 }
 
 pub(super) fn toggle_mask(cell: &mut Cell) {

@@ -1,6 +1,7 @@
 //! Statements that remove rows without row events, or give a name to another table.
 
 use super::super::cell::Cell;
+use super::super::condition::Condition;
 use super::super::config::COPY;
 use super::super::kind::Feature::{BadValue, Cascade, Mask, Minimal, MyIsam, Shard};
 use super::super::kind::Kind;
@@ -50,6 +51,7 @@ fn copy(cell: &mut Cell) -> String {
     cell.copies = names.to_vec();
 
     let [like, select, dump, moved, exchanged, generated] = names;
+    let id = if cell.combination.condition == Condition::Widened { "INT UNSIGNED" } else { "INT" };
     let table = cell.subject();
     let aside = format!("{ASIDE}.{}_copy", table.name);
     let fill = |name: &str| format!("INSERT INTO {name} SELECT * FROM {table};");
@@ -60,7 +62,7 @@ fn copy(cell: &mut Cell) -> String {
         format!("CREATE TABLE {aside} (PRIMARY KEY (id)) SELECT * FROM {table};"),
         format!("ALTER TABLE {aside} RENAME COLUMN phone TO tel; RENAME TABLE {aside} TO {moved};"),
         format!("CREATE TABLE {aside} LIKE {table}; {} {}", fill(&aside), table.create(&exchanged)),
-        format!("ALTER TABLE {exchanged} PARTITION BY HASH (id) PARTITIONS 1;"),
+        format!("ALTER TABLE {exchanged} MODIFY id {id} NOT NULL PARTITION BY HASH (id) PARTITIONS 1;"),
         format!("ALTER TABLE {exchanged} EXCHANGE PARTITION p0 WITH TABLE {aside};"),
         format!("CREATE TABLE {generated} LIKE {table}; {}", fill(&generated)),
         format!("ALTER TABLE {generated} ADD digits TEXT AS (UPPER(phone)) STORED;\n"),

@@ -3,6 +3,7 @@
 use tokio::time::Instant;
 
 use crate::error::RunError;
+use crate::name::QualifiedName;
 use crate::pipeline::driver::{Core, Driver};
 use crate::pipeline::tables::add_table::TablePreparer;
 use crate::reason::StopReason;
@@ -26,8 +27,16 @@ pub(in crate::pipeline::driver) fn give_up(driver: &Driver<'_>, now: Instant) ->
         })
     };
 
+    let held = |name: &QualifiedName| {
+        let holder = topology.holder_of(name)?;
+        Some(StopReason::LoadRefused.stopped(format!("{name} is incomplete, until the history of {holder} resumes")))
+    };
+
     // Everything else of a table waits for its failing step or binlog connection.
     let blocked = |table: TableIndex| {
+        if let Some(error) = held(&dispatcher.qualified_name(table).ok()?) {
+            return Some(error);
+        }
         let task = tasks.failing(&Vec::from_iter(dispatcher.numbers_of(table).into_iter().map(Scope::Target)));
         let connection = dispatcher.role(table).and_then(|_| catch_up.last_failure());
         overdue(&dispatcher.table_name(table), task.as_ref().or(connection)?)
@@ -56,6 +65,9 @@ pub(in crate::pipeline::driver) fn give_up(driver: &Driver<'_>, now: Instant) ->
     let additions = topology.pending().map(|name| {
         if let Some(table) = dispatcher.table_index(name) {
             return blocked(table);
+        }
+        if let Some(error) = held(name) {
+            return Some(error);
         }
         let targets = config.possible_targets(&name.database, &name.table, *case);
         let mut targets = targets.iter().map(|to| to.name.clone());

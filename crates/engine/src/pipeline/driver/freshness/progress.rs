@@ -11,7 +11,7 @@ use crate::name::QualifiedName;
 use crate::reason::StopReason;
 use crate::sink::Sink;
 use crate::sink::batch::attached_target::AttachedTarget;
-use crate::sink::doris::reporting::freshness::Completeness;
+use crate::sink::doris::reporting::freshness::{Completeness, Published};
 use crate::status::verdict::Activity;
 use crate::status::watermark::{Watermark, Watermarks};
 use crate::status::{Freshness, Time};
@@ -94,7 +94,12 @@ const fn reason_to_wait(lack: Lack<'_>) -> Option<(&'static str, Activity)> {
         _ if lack.is_accepted() => return None,
         Lack::Equality(_) => ("it differs from the source, and `millstream status` shows the fix", Activity::Streaming),
         Lack::Doubted(doubt) if doubt.is_due() => ("it is being compared with the source", Activity::Rereading),
-        Lack::Doubted(_) | Lack::HistoryDoubted(_) | Lack::HiddenObject(_) => {
+        Lack::HistoryDoubted(doubt) if doubt.is_due() => ("its current rows are being corrected", Activity::Rereading),
+        Lack::HistoryDoubted(_) => (
+            "its current rows may differ from the source, and `millstream status` shows what to do",
+            Activity::Streaming,
+        ),
+        Lack::Doubted(_) | Lack::HiddenObject(_) => {
             ("it has not been compared with the source, and `millstream status` shows what to do", Activity::Streaming)
         }
         Lack::Omitted(_) => {
@@ -107,15 +112,12 @@ const fn reason_to_wait(lack: Lack<'_>) -> Option<(&'static str, Activity)> {
         Lack::Changes(_) => {
             ("it has a gap, and `millstream status` shows the resync that closes it", Activity::Streaming)
         }
-        Lack::ExchangedRows | Lack::SkippedBinlogs { .. } => (
+        Lack::SkippedBinlogs { .. } => (
             "its history has a gap, and `millstream status` shows what to do. --target waits only for the targets that you name",
             Activity::Streaming,
         ),
         Lack::Values(..) => {
             ("it lacks values that Doris cannot store, and `millstream status` shows what to do", Activity::Streaming)
-        }
-        Lack::CurrentRows(..) => {
-            ("its current rows differ, until `resync --rebuild` starts a new history", Activity::Streaming)
         }
     })
 }
@@ -208,8 +210,7 @@ impl Progress {
             return;
         };
         // The cascades of a table in its snapshot are applied when that has ended.
-        let has_cascades =
-            target.mode.holds_current_rows() && cascades.has_suspects() && self.activity() != Activity::Filling;
+        let has_cascades = cascades.has_suspects() && self.activity() != Activity::Filling;
         let table = dispatcher.table(target.source).filter(|_| has_cascades);
         let oldest_cascade = table.and_then(|table| cascades.watermark_limit(&cascades.name(&table.schema)));
         let newest = marks.newest(&view.committed.of(target.no).passed, oldest_cascade);
@@ -246,11 +247,13 @@ impl Progress {
         self.confirmed = Some(began);
     }
 
-    pub(super) fn completeness(&self) -> Completeness {
-        match &self.complete.proven {
+    pub(super) fn watermarks(&self) -> Published {
+        let proven = self.complete.proven.as_ref();
+        let complete = match proven {
             Some(mark) => Completeness::Until(mark.time.unwrap_or(0)),
             None if self.hold.is_some_and(|hold| hold.is_incomplete) => Completeness::Incomplete,
             None => Completeness::Unchanged,
-        }
+        };
+        Published { complete, loaded: proven.map(|mark| mark.probe.load_time) }
     }
 }

@@ -57,8 +57,8 @@ impl Tracking<'_> {
         let mut rows = BTreeMap::new();
         for ((target, _), progress) in &tracker.targets {
             for name in [target.to_string(), ALL_TABLES.to_owned()] {
-                let own = progress.completeness();
-                rows.entry(name).and_modify(|all| *all = own.min(*all)).or_insert(own);
+                let own = progress.watermarks();
+                rows.entry(name).and_modify(|all| *all = own.with(*all)).or_insert(own);
             }
         }
         let marks: Option<Vec<_>> = tracker.targets.values().map(|it| it.complete.proven.as_ref()).collect();

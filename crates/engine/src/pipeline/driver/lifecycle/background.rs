@@ -12,7 +12,6 @@ use super::creations::{Creations, Progress};
 use super::markers::{MarkRenewal, Written};
 use crate::checkpoint::DetachedTable;
 use crate::checkpoint::DynStore;
-use crate::checkpoint::new_table::EarlierRows;
 use crate::checkpoint::{Leftover, Overlap, Removal};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
@@ -82,6 +81,8 @@ pub(crate) struct Background {
     pub(super) creations: Creations,
     /// The epoch that was filling when each resumable target was quarantined.
     pub(crate) detached_in: BTreeMap<TargetNo, u64>,
+    /// The tables that stay parked, because a quarantined target is about to take its turn.
+    pub(crate) giving_way: BTreeSet<QualifiedName>,
     describing: Tasks<Finished>,
     /// Tasks without a limit on their number.
     pub(super) others: Tasks<Finished>,
@@ -95,6 +96,8 @@ pub(crate) struct Background {
     /// Whether background work may be ready to start.
     pub(crate) is_due: bool,
     pub(super) markers: MarkRenewal,
+    /// Whether steps have opened SQL sessions beside the main one.
+    pub(super) has_extra_sessions: bool,
     /// When the stream last paused to add or resync tables.
     pub(crate) last_barrier: Option<Instant>,
 }
@@ -163,6 +166,19 @@ impl Background {
         }
     }
 
+    /// Closes the extra SQL sessions, if the last step has ended.
+    pub(super) fn close_extra_sessions(&mut self, client: Option<&Arc<DorisClient>>) {
+        let Some(client) = client.cloned() else { return };
+        if !self.has_extra_sessions || self.steps.len() > 0 {
+            return;
+        }
+        self.has_extra_sessions = false;
+        self.others.spawn(Spec::optional("Doris to close idle sessions"), async move {
+            client.sql().close_extra_sessions().await;
+            Finished::Nothing
+        });
+    }
+
     pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, leftover: Leftover, sink: &Sink) {
         let unseen = sink.unseen_loads().into_iter().filter(|(_, database, _)| **database == *leftover.table.database);
         let unseen = Vec::from_iter(unseen.filter_map(|(.., label)| label.parse().ok()));
@@ -198,6 +214,7 @@ impl Background {
             first.get(&id).is_some_and(|removal @ Removal { table, .. }| {
                 !topology.is_being_copied(table, &|no| self.steps.is_running(no))
                     && !topology.is_being_taken(table)
+                    && !self.creations.changes(table)
                     && !topology.is_kept_for_original(removal)
             })
         };
@@ -289,8 +306,8 @@ impl Core<'_> {
             let topology = self.dispatcher.topology();
             let is_captured = topology.source(&table).is_ok_and(SourceTable::is_captured);
             let new = topology.next_new_table(&table).filter(|_| !is_captured).map(|(id, new)| (id, new.clone()));
-            // The table is described again when its former targets have reached the statement.
-            if new.as_ref().is_some_and(|(_, new)| matches!(new.rows, EarlierRows::Awaited(_))) {
+            // The table is described again when that wait ends.
+            if new.as_ref().is_some_and(|(_, new)| new.awaits_other_table()) {
                 continue;
             }
 
@@ -328,7 +345,7 @@ impl Core<'_> {
     pub(crate) fn on_task_finished(&mut self, finished: Finished) -> Result<(), RunError> {
         self.background.is_due = true;
         match finished {
-            Finished::SourceRestarted => Err(RunError::retryable(
+            Finished::SourceRestarted => Err(RunError::planned_restart(
                 "the source has restarted; its MEMORY tables will be compared with their targets",
             )),
             Finished::Described(answer) => self.described(*answer),

@@ -116,7 +116,9 @@ fn databases(description: &Description) -> BTreeSet<String> {
 /// Stores `era` as the minimum for the next startup, and returns the error that restarts the pipeline.
 fn restart_in(store: &mut DynStore<'_>, era: u32, why: &str) -> RunError {
     match store.set_metadata(MetadataKey::LeastEra, &era) {
-        Ok(()) => RunError::retryable(format!("{why}; a restart is needed to continue with higher sequence numbers")),
+        Ok(()) => {
+            RunError::planned_restart(format!("{why}; a restart is needed to continue with higher sequence numbers"))
+        }
         Err(e) => e.into(),
     }
 }

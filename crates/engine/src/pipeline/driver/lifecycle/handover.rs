@@ -56,7 +56,9 @@ impl Core<'_> {
         }
 
         let has_unrepaired_rows = self.dispatcher.cascades().oldest(Some(name)).is_some();
-        let former = Box::new(FormerTable { name: name.clone(), notes, targets });
+        let has_stopped_history =
+            topology.targets_of(topology.source(name)?).any(|(_, it)| it.mode.is_history() && it.is_quarantined());
+        let former = Box::new(FormerTable { name: name.clone(), notes, targets, has_stopped_history });
         let definition = Box::new(table.stored());
         self.apply(TableEvent::HandedOver { to: to.clone(), txn: held.txn().clone(), definition, former })?;
         if has_unrepaired_rows {

@@ -7,6 +7,7 @@ mod comments;
 mod creations;
 mod departures;
 mod drops;
+mod generated;
 mod handover;
 mod markers;
 mod parking;
@@ -80,7 +81,16 @@ impl Core<'_> {
         result
     }
 
+    /// Call this before an epoch may commit without the loads of a target.
+    pub(super) fn give_up_corrections(&mut self, no: TargetNo) -> Result<(), RunError> {
+        self.dispatcher.give_up_corrections(no).into_iter().try_for_each(|event| self.apply_one(event))
+    }
+
     fn apply_one(&mut self, event: TableEvent) -> Result<(), RunError> {
+        if let TableEvent::Failed(no, _) = &event {
+            self.give_up_corrections(*no)?;
+        }
+
         let repartitioned =
             if let TableEvent::PartitionsChanged(table, _) = &event { Some(table.clone()) } else { None };
         let actions = self.dispatcher.transition(event, unix_seconds(), &|no| self.reporter.as_of(no))?;
@@ -90,6 +100,7 @@ impl Core<'_> {
         if let Some(table) = repartitioned.filter(|table| self.dispatcher.topology().has_incomplete_partitions(table)) {
             self.partitions.request(&table);
         }
+        self.dispatcher.review_histories();
         self.record_notices();
         Ok(())
     }

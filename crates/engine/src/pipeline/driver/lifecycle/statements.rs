@@ -11,11 +11,11 @@ use super::Core;
 use crate::checkpoint::Marker;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::new_table::FormerTarget;
-use crate::checkpoint::{DoubtCause, FaultCause, LogPlace, StoredTable, TableNotes};
+use crate::checkpoint::{DoubtCause, LogPlace, StoredTable, TableNotes};
 use crate::checkpoint::{Step, Sweep};
 use crate::config::Reread;
 use crate::config::SchemaPolicy;
-use crate::delivery::{TargetNo, TargetOffset, TargetState};
+use crate::delivery::{TargetNo, TargetOffset, TargetState, TxnId};
 use crate::dispatch::Dispatcher;
 use crate::dispatch::{ChangedTable, PendingStatement, TableVersion};
 use crate::error::RunError;
@@ -80,7 +80,8 @@ impl Core<'_> {
                 }
                 (_, None) => {}
                 (Follow::Evolve(evolution), Some(table)) => {
-                    self.evolve(table, changed, evolution, &behind, marker.clone(), proof)?
+                    self.keep_schema_for_stopped(&changed.name)?;
+                    self.evolve(table, changed, evolution, (&behind, Some(held.txn())), marker.clone(), proof)?
                 }
                 (Follow::Renew, _) => self.renew(changed, &changed.what)?,
                 (Follow::LeaveOut, Some(table)) => {
@@ -100,13 +101,30 @@ impl Core<'_> {
         })
     }
 
-    /// Applies `evolution` to a table. The new schema is valid from the position `behind`.
-    fn evolve(
+    fn keep_schema_for_stopped(&mut self, name: &QualifiedName) -> Result<(), RunError> {
+        let topology = self.dispatcher.topology();
+        if !topology.outlasts_schema_change(name) {
+            return Ok(());
+        }
+
+        // Which schema a resume point before a change in place needs depends on the loads that have arrived.
+        for stop in topology.resumable_of(name).filter(|stop| stop.schema.is_none()) {
+            if self.store.as_of(name, &stop.point.progress.offset().passed)?.is_some_and(|it| it.table.is_some()) {
+                return Ok(());
+            }
+        }
+
+        let (table, notes) = self.store.table(&name.database, &name.table)?;
+        self.apply(TableEvent::SchemaEnds(Box::new(notes.schema_version(table))))
+    }
+
+    /// Applies `evolution` to a table. The new schema is valid from the position `behind`, which follows the statement `txn`.
+    pub(super) fn evolve(
         &mut self,
         index: TableIndex,
         changed: &ChangedTable,
         evolution: &Evolution,
-        behind: &TargetOffset,
+        (behind, txn): (&TargetOffset, Option<&TxnId>),
         marker: Marker,
         proof: AllCommitted,
     ) -> Result<(), RunError> {
@@ -139,6 +157,7 @@ impl Core<'_> {
         let is_placed = self.rules.hold(Broken::SchemaPlace);
         notes.since = is_placed.then(|| behind.passed.clone());
         notes.was_altered = true;
+        notes.last_change = txn.cloned().or(notes.last_change);
 
         let summary = Summary::of(&self.dispatcher, &plans);
         self.doubt_derived(&changed.name, &plans, &mut notes);
@@ -181,6 +200,9 @@ impl Core<'_> {
         let Follow::Evolve(evolution) = &changed.follow else { return Ok(false) };
         let Some(txn) = self.dispatcher.open_transaction() else { return Ok(false) };
         let Some(index) = self.dispatcher.table_index(&changed.name) else { return Ok(false) };
+        if self.dispatcher.topology().outlasts_schema_change(&changed.name) {
+            return Ok(false);
+        }
 
         let (before, known) = self.store.table(&changed.name.database, &changed.name.table)?;
         let Ok(Evolved { table, version, mut notes, plans }) =
@@ -305,6 +327,15 @@ impl Core<'_> {
         withholding::withhold_generated(config, case, &name, &evolution.inputs, &mut notes);
 
         let removed = removed_rows(changed, evolution, &mut notes);
+        if evolution.copied {
+            // The copy that a migration tool has altered may have other partitions.
+            let of_shadow =
+                changed.shadow.as_deref().and_then(|(_, txn)| self.dispatcher.topology().shadow_partitions(txn));
+            if notes.partitions.is_some() || of_shadow.is_some_and(|it| it.scheme.is_some()) {
+                notes.partitions = Some(Box::new(of_shadow.cloned().unwrap_or_default()));
+            }
+        }
+
         let mut now = before.evolved(evolution);
         let unused =
             unlogged::unused(config, case, &now.schema, &now.defaults, &notes.shaped, self.preparer.omits_generated);
@@ -450,18 +481,12 @@ impl Core<'_> {
 
 /// Applies a statement to a table's partitions, and returns the rows that it removes with them.
 fn removed_rows(changed: &ChangedTable, evolution: &Evolution, notes: &mut TableNotes) -> Removed {
-    let loses_partition = matches!(evolution.rows, Rows::Dropped | Rows::Exchanged);
-    if let Some(statement) = &changed.partitions {
-        let removed = notes.partitions.get_or_insert_default().apply(statement);
-        let is_reorganized = matches!(statement.change, PartitionChange::Redefines { .. });
-        return if loses_partition || is_reorganized { removed } else { Removed::Nothing };
-    }
+    let Some(statement) = &changed.partitions else { return Removed::Nothing };
+    let removed = notes.partitions.get_or_insert_default().apply(statement);
 
-    // The copy that a migration tool has altered may have other partitions.
-    if evolution.copied {
-        notes.partitions.iter_mut().for_each(|partitions| partitions.lose_track());
-    }
-    Removed::Nothing
+    let loses_partition = matches!(evolution.rows, Rows::Dropped | Rows::Exchanged);
+    let is_reorganized = matches!(statement.change, PartitionChange::Redefines { .. });
+    if loses_partition || is_reorganized { removed } else { Removed::Nothing }
 }
 
 const fn is_number(ty: &ColumnType) -> bool {
@@ -625,11 +650,8 @@ fn plan_target(
     {
         notes.target_mut(&name).has_rows_of_partitions = true;
     }
-    if target.mode.is_history()
-        && keeps_earlier_rows
-        && let Some(cause) = shapes.and_then(|_| change.history_fault(&plan))
-    {
-        if ends_reload(change, &cause, &name, notes) {
+    if target.mode.is_history() && keeps_earlier_rows && shapes.is_some() && change.outdates_history(&plan) {
+        if ends_reload(change, &plan, &name, notes) {
             notes.supersede(shapes.iter().flat_map(|[old, _]| &old.table.columns).map(|column| column.name.clone()));
             // A running rebuild has already decided what becomes of the old table.
             if !standing.rebuilding {
@@ -643,16 +665,15 @@ fn plan_target(
             notes.history_end = change.needs_full_scan.then_some((next.scan_row, next.change));
             return Ok(change.restated(plan));
         }
-        notes.history_lacks_rows |= change.evolution.rows == Rows::Exchanged;
-        notes.target_mut(&name).history_faults.add(cause, standing.rebuilding);
+        notes.doubt(&name, DoubtCause::Statement);
     }
     Ok(plan)
 }
 
-/// Whether a statement that would leave a stand-in `history` with a `fault` belongs to the job that reloads its table.
+/// Whether a statement that outdates a stand-in `history` belongs to the job that reloads its table.
 /// The history is then replaced once more, as if the table had been created in its final form.
-fn ends_reload(change: &Change<'_>, fault: &FaultCause, history: &QualifiedName, notes: &TableNotes) -> bool {
-    let changes_values = matches!(fault, FaultCause::MissingValues(_) | FaultCause::Statement);
+fn ends_reload(change: &Change<'_>, plan: &Plan, history: &QualifiedName, notes: &TableNotes) -> bool {
+    let changes_values = plan.lacks_values.is_some() || !matches!(change.evolution.rows, Rows::Emptied | Rows::Dropped);
     let is_keyless = change.before.key.is_empty() && change.evolution.schema.key.is_empty();
 
     changes_values

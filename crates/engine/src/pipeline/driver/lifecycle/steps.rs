@@ -5,6 +5,7 @@ use tokio::time::{Instant, timeout};
 use super::Core;
 use super::background::Finished;
 use super::creations::members;
+use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::{Altering, MetadataKey, Step};
 use crate::delivery::TargetNo;
 use crate::dispatch::CursorId;
@@ -25,6 +26,8 @@ use crate::topology::{
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The most targets whose steps take turns on the main SQL session.
+const FEW_STEPS: usize = 4;
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a rebuild waits for an old table whose loads Doris does not take.
 const OLD_TABLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -227,6 +230,11 @@ impl Core<'_> {
 
         let due =
             self.background.steps.due(now, |no| self.has_no_loads(no, all_committed) && !waits(no) && has_turn(no));
+        // The loads of other tables need the main session for their checks.
+        let is_crowded = self.background.steps.len() > FEW_STEPS;
+        self.background.has_extra_sessions |= is_crowded;
+        self.background.close_extra_sessions(self.preparer.client.as_ref());
+
         for no in due {
             let work = self.work(no)?;
             let hooks = self.hooks.clone();
@@ -246,26 +254,34 @@ impl Core<'_> {
                     stored.await.map_err(|e| e.to_string())?;
                 }
                 let Some((mut work, names)) = work else { return Ok(Outcome::Done.into()) };
-                if let Some(outcome) = super::claims::forbidden(&preparer, &source, &work).await? {
-                    return Ok(outcome.into());
-                }
+                let client = Arc::clone(&work.client);
+                let step = Box::pin(async move {
+                    if let Some(outcome) = super::claims::forbidden(&preparer, &source, &work).await? {
+                        return Ok(outcome.into());
+                    }
 
-                if let Some(reset) = reset {
-                    reset.await?;
-                }
-                // The step continues if the source does not respond: comments are copied later, and the size estimate
-                // is optional.
-                if work.may_create()
-                    && let Ok(Ok(all)) = timeout(
-                        SOURCE_TIMEOUT,
-                        preparer.comments_and_sizes(&[QualifiedName::new(&source.database, &source.table)]),
-                    )
-                    .await
-                {
-                    names.annotate(&mut work.layout, all.get(&source));
-                }
+                    if let Some(reset) = reset {
+                        reset.await?;
+                    }
+                    // The step continues if the source does not respond: comments are copied later, and the size estimate
+                    // is optional.
+                    if work.may_create()
+                        && let Ok(Ok(all)) = timeout(
+                            SOURCE_TIMEOUT,
+                            preparer.comments_and_sizes(&[QualifiedName::new(&source.database, &source.table)]),
+                        )
+                        .await
+                    {
+                        names.annotate(&mut work.layout, all.get(&source));
+                    }
 
-                work.execute(&hooks).await
+                    work.execute(&hooks).await
+                });
+
+                if !is_crowded {
+                    return step.await;
+                }
+                client.sql().beside_main(no.0 as usize, step).await.map_err(|e| crate::error::chain(&e))?
             });
         }
         Ok(())
@@ -301,6 +317,7 @@ impl Core<'_> {
         let drops_column = matches!(change.step(), Some(Step::Drop { .. } | Step::SaveRest(_)));
         let shards = drops_column.then(|| topology.shards_of(sink)).into_iter().flatten();
         let shards = shards.filter_map(|(_, shard)| Some(shard.shard.as_deref()?.to_owned()));
+        let exposures: Vec<Exposure> = self.store.metadata(MetadataKey::Exposures)?.unwrap_or_default();
 
         Ok(Some((
             StepJob {
@@ -334,6 +351,7 @@ impl Core<'_> {
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::mapping::shaper::now())),
                 last: self.sink.last_label(target.lane()),
                 has_leftover: topology.has_leftover(topology.source_of(no)?),
+                has_clear_text: exposures.iter().any(|it| it.sink == *sink && !it.is_unmasked),
                 has_source_key: !table.schema.key.is_empty(),
                 next_scan_row: table.needs_full_scan().then(|| outputs.sequence().upcoming().scan_row),
                 layout,
@@ -361,7 +379,7 @@ impl Core<'_> {
             }
             Ok(Outcome::NeedsRestart) => {
                 let table = self.dispatcher.topology().source_of(no)?;
-                return Err(RunError::retryable(format!(
+                return Err(RunError::planned_restart(format!(
                     "the full table scan of {table} needs higher sequence numbers than its earlier rows in Doris have"
                 )));
             }

@@ -292,7 +292,9 @@ impl Driver<'_> {
         self.core.dispatcher.outputs_mut().spill_file().limit_unwritten(free).map_err(spill_error)?;
 
         if self.core.dispatcher.outputs().has_full_lines() {
-            self.core.sink.flush_lines(self.core.dispatcher.outputs_mut().lines_mut())?;
+            let lines = self.core.dispatcher.outputs_mut().lines_mut();
+            self.core.sink.write_lines(lines)?;
+            lines.clear();
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
-use crate::sink::{Changed, Checked, DorisSink, Sink, TableRole, Watched};
+use crate::sink::{Changed, Checked, Sink, TableRole, Watched};
 use crate::topology::FailureScope;
 use std::collections::BTreeSet;
 
@@ -20,19 +20,15 @@ impl Driver<'_> {
         let delivery = self.core.dispatcher.delivery();
         let topology = self.core.dispatcher.topology();
 
-        // While a target's commit is in flight, checkpoints only repeat its earlier loads.
-        let parts =
-            self.core.sink.doris().into_iter().flat_map(DorisSink::committing).flat_map(|id| delivery.parts(id));
-        let committing = BTreeSet::from_iter(parts.map(|part| part.target));
-        let targets = || targets.iter().filter(|no| !committing.contains(no));
-
         // Once the checkpoint is written, only a quarantine keeps the next start from committing a load.
-        let required = targets().filter(|no| !topology.may_quarantine(&[**no], FailureScope::Rejection));
+        let required = targets.iter().filter(|no| !topology.may_quarantine(&[**no], FailureScope::Rejection));
         let required = BTreeSet::from_iter(required.map(|no| delivery.lane(*no)));
 
         let mut lanes = BTreeSet::new();
-        let tables =
-            targets().filter_map(|no| self.core.dispatcher.target_by_number(*no)).filter(|t| lanes.insert(t.lane()));
+        let tables = targets
+            .iter()
+            .filter_map(|no| self.core.dispatcher.target_by_number(*no))
+            .filter(|t| lanes.insert(t.lane()));
         let watched = tables.filter_map(|target| watched(&self.core.sink, target)).collect();
         let optional = lanes.difference(&required).copied().map(TableRole::Target).collect();
         self.core.commits.is_checking_columns =

@@ -18,6 +18,7 @@ use crate::pipeline::driver::stream::questions::UNANSWERED;
 use crate::sink::index::{TableIndex, TargetIndex};
 
 use super::budget::Budget;
+use super::burst::Burst;
 use crate::checkpoint::parking::Floor;
 use crate::delivery::EpochRecord;
 use crate::error::RunError;
@@ -40,6 +41,7 @@ pub(in crate::pipeline::driver) struct Blocking {
     budgets: [Budget; 2],
     /// Whether nothing may be read or spilled until rows are discarded.
     pub(in crate::pipeline::driver) lacks_disk: bool,
+    pub(in crate::pipeline::driver) burst: Burst,
     hurried: Option<Instant>,
     #[cfg(feature = "mutants")]
     random: Option<RandomParking>,
@@ -50,6 +52,7 @@ impl Blocking {
         Self {
             budgets: [Budget::new(now), Budget::new(now)],
             lacks_disk: false,
+            burst: Burst::new(now),
             hurried: None,
             #[cfg(feature = "mutants")]
             random: RandomParking::from_environment(now),
@@ -109,12 +112,13 @@ impl Blocking {
         let is_blocked = (largest_table.is_some() || !main.is_empty()) && helps();
 
         let [main_budget, past_budget] = &mut self.budgets;
-        let is_in_vain = |cursor| run.dispatcher.statement_awaits_shadow(cursor);
+        let is_in_vain = |cursor| run.dispatcher.statement_waits_in_vain(cursor);
         let main_is_overdue = main_budget.is_exceeded(is_blocked, now) || is_in_vain(CursorId::Main);
         let past_is_overdue = past_budget.is_exceeded(!past.is_empty(), now) || is_in_vain(CursorId::CatchUp);
 
         if main_is_overdue && !main.is_empty() {
             run.park(&main, Some(cause))?;
+            self.burst.add(now);
         }
         if past_is_overdue && !past.is_empty() {
             run.park(&past, Some(UNCOMMITTED))?;
@@ -215,7 +219,7 @@ fn statement_blockers(run: &Core<'_>, ending: bool, cursor: CursorId) -> BTreeSe
     let dispatcher = &run.dispatcher;
     let is_ready = |table: &TableIndex| {
         dispatcher.is_committed(*table)
-            && !dispatcher.statement_awaits_shadow(cursor)
+            && !dispatcher.statement_waits_in_vain(cursor)
             && dispatcher.qualified_name(*table).is_ok_and(|name| dispatcher.is_ready(&name))
     };
 

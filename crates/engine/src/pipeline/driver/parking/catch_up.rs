@@ -159,6 +159,7 @@ impl CatchUp {
         let table = dispatcher.table_index(name)?;
 
         let state = match (dispatcher.role(table)?, detail, self.last_failure()) {
+            _ if dispatcher.topology().awaits_history(name) => "it waits for its quarantined history to resume",
             (Role::Waiting | Role::CatchingUp, None, Some(failure)) => &failure.reason,
             (_, Some(detail), _) => detail,
             (Role::Waiting, ..) => "it is about to catch up",
@@ -206,6 +207,8 @@ impl CatchUp {
                 let is_ready = |name| {
                     dispatcher.is_ready(&name)
                         && !dispatcher.topology().has_unadded_shadow(&name)
+                        && !dispatcher.topology().awaits_history(&name)
+                        && !run.background.giving_way.contains(&name)
                         && self.discards.get(&name).is_none_or(|(_, due)| now >= *due)
                 };
                 dispatcher.qualified_name(*table).is_ok_and(is_ready)
@@ -281,7 +284,9 @@ impl Driver<'_> {
                 unlogged.subtract(&set);
             }
             if unlogged.is_empty() {
-                return Err(RunError::retryable("delayed tables need the accepted transactions in their positions"));
+                return Err(RunError::planned_restart(
+                    "delayed tables need the accepted transactions in their positions",
+                ));
             }
             self.catch_up.failed(&format!("the source has transactions that are not in its binlog ({unlogged})"), now);
             return Ok(());

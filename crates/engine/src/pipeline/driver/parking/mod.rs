@@ -2,6 +2,7 @@
 
 pub(super) mod blockers;
 pub(super) mod budget;
+mod burst;
 pub(super) mod catch_up;
 #[cfg(feature = "mutants")]
 pub(super) mod random_parking;

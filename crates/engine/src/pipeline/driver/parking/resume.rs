@@ -16,6 +16,7 @@ use crate::checkpoint::resume::{ResumeRequest, Stop};
 use crate::clock::unix_seconds;
 use crate::control::retry::add_request;
 use crate::delivery::{SourceKind, TargetNo};
+use crate::dispatch::Role;
 use crate::error::{RunError, chain};
 use crate::pipeline::tables::add_table::TablePreparer;
 use crate::tasks::{Spec, Tasks};
@@ -121,6 +122,7 @@ impl Resumer {
         self.prune_requests(run)?;
         let topology = run.dispatcher.topology();
         let delivery = run.dispatcher.delivery();
+        let has_two_phases = run.sink.doris().is_some_and(|doris| doris.uses_two_phase_commit());
         let Self { wanted, tasks, .. } = self;
 
         // A table has one schema, so its targets must apply a statement together.
@@ -130,9 +132,11 @@ impl Resumer {
             }
         }
 
-        let due = wanted
-            .iter()
-            .filter(|(_, it)| !it.is_examined && it.postponed.as_ref().is_none_or(|(_, until)| now >= *until));
+        let due = wanted.iter().filter(|(no, it)| {
+            !topology.awaits_turn(**no)
+                && !it.is_examined
+                && it.postponed.as_ref().is_none_or(|(_, until)| now >= *until)
+        });
         for table in BTreeSet::from_iter(due.filter_map(|(no, _)| topology.source_of(*no).ok())) {
             // The examination aborts open loads, which other shards may share, and it must see the last reply.
             let is_loading = |stop: &Stop| {
@@ -158,6 +162,7 @@ impl Resumer {
                     emptied_at: notes.emptied_at(target),
                     may_rebuild: !wanted.is_manual && topology.is_rebuilt_automatically(target),
                     kind: topology.kind(target)?,
+                    is_one_phase: !(has_two_phases && topology.kind(target)?.is_mirror()),
                 });
             }
 
@@ -183,13 +188,28 @@ impl Resumer {
         // A target that cannot resume may have its table reloaded, unless a sibling has resumed.
         all.sort_by_key(|(_, verdict, _)| matches!(verdict, Verdict::Never(_)));
 
-        for (Stop { target: no, point, .. }, verdict, content) in all {
+        run.background.giving_way.clear();
+
+        for (stop, mut verdict, content) in all {
+            let no = stop.target;
             run.settle_output()?;
+            let is_current = run.dispatcher.topology().resumable(no).is_some_and(|it| it.point == stop.point);
+            if is_current && matches!(verdict, Verdict::Resume(_)) && run.dispatcher.topology().needs_turn(no) {
+                match self.take_turn(run, no)? {
+                    Turn::Taken => {}
+                    Turn::Soon => {
+                        self.examined.push(vec![(stop, verdict, content)]);
+                        continue;
+                    }
+                    Turn::NotNow => verdict = Verdict::Later("another target of its table is busy".to_owned()),
+                }
+            }
+
             let topology = run.dispatcher.topology();
             let Some(wanted) = self.wanted.get_mut(&no) else { continue };
             wanted.is_examined = false;
             wanted.obstacle = None;
-            if topology.resumable(no).is_none_or(|stop| stop.point != point) {
+            if !is_current {
                 continue;
             }
 
@@ -225,6 +245,46 @@ impl Resumer {
 
         self.prune_requests(run)
     }
+
+    /// Gives a table the schema with which this target resumes, once its running targets are parked and committed.
+    fn take_turn(&mut self, run: &mut Core<'_>, no: TargetNo) -> Result<Turn, RunError> {
+        let topology = run.dispatcher.topology();
+        let name = topology.source_of(no)?.clone();
+        if topology.awaits_turn(no) || !topology.may_pause(&name) {
+            return Ok(Turn::NotNow);
+        }
+
+        let mut paused = BTreeSet::new();
+        if let Some(table) = run.dispatcher.table_index(&name) {
+            if !run.dispatcher.may_park(table) || !run.chunks.full_scans_of(&run.dispatcher, table).is_empty() {
+                return Ok(Turn::NotNow);
+            }
+            if run.dispatcher.role(table) != Some(Role::Waiting) {
+                run.park(&[table].into(), Some("one of its targets resumes"))?;
+            }
+            if run.dispatcher.awaits_checkpoint(table) {
+                run.background.giving_way.insert(name);
+                return Ok(Turn::Soon);
+            }
+            paused.extend(run.dispatcher.numbers_of(table));
+        }
+
+        for no in &paused {
+            self.wanted.entry(*no).or_default();
+        }
+        add_request(run.store, ResumeRequest { targets: paused, ..ResumeRequest::default() })?;
+
+        let (table, notes) = run.store.table(&name.database, &name.table)?;
+        run.apply(TableEvent::TakesTurn(no, Box::new(notes.schema_version(table))))?;
+        Ok(Turn::Taken)
+    }
+}
+
+enum Turn {
+    Taken,
+    /// The table's running targets have loads that are not committed yet.
+    Soon,
+    NotNow,
 }
 
 async fn examine(preparer: Arc<TablePreparer>, kind: SourceKind, candidates: Vec<Candidate>) -> Examined {

@@ -28,6 +28,8 @@ pub(in crate::pipeline::driver) struct Candidate {
     pub(in crate::pipeline::driver) emptied_at: Option<i64>,
     pub(in crate::pipeline::driver) may_rebuild: bool,
     pub(in crate::pipeline::driver) kind: TargetKind,
+    /// Whether its loads commit whenever their requests arrive.
+    pub(in crate::pipeline::driver) is_one_phase: bool,
 }
 
 impl Candidate {
@@ -56,7 +58,7 @@ impl Candidate {
             return Ok((Verdict::Never("its table in Doris was dropped or emptied".to_owned()), found));
         }
 
-        let statuses = match final_statuses(client, destination, stop).await? {
+        let statuses = match final_statuses(client, destination, stop, self.is_one_phase).await? {
             Ok(statuses) => statuses,
             Err(why) => return Ok((Verdict::Later(why), found)),
         };
@@ -138,13 +140,14 @@ async fn final_statuses(
     client: &DorisClient,
     destination: &Destination,
     stop: &Stop,
+    is_one_phase: bool,
 ) -> Result<Result<Vec<TxnStatus>, String>, SinkError> {
     let database = &*destination.name.database;
 
     // A load that was sent ahead of its checkpoint may be missing from the stored list of unanswered ones.
     let may_be_in_flight = destination.quarantine().is_some_and(|why| {
         let was_answered = StopReason::of_marked(&why.reason) == Some(StopReason::LoadRefused) && !stop.is_paused;
-        !was_answered && unix_seconds() < why.since.saturating_add(request_lifetime().as_secs())
+        is_one_phase && !was_answered && unix_seconds() < why.since.saturating_add(request_lifetime().as_secs())
     });
 
     let mut statuses = Vec::new();

@@ -306,7 +306,7 @@ impl Driver<'_> {
             // False if the table's targets were quarantined, or the scan must restart.
             let mut goes_on = self.core.dispatcher.merge().reads_whole(reading.id);
             if goes_on && let Some(piece) = reading.piece.take() {
-                self.core.dispatcher.emit_scan_rows(reading.id, &piece.rows, hw)?;
+                self.core.dispatcher.emit_scan_rows(reading.id, piece.rows, hw)?;
                 if !piece.last {
                     // Request the next batch now, because nothing may wake the loop before its next tick.
                     continue;

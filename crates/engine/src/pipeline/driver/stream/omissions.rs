@@ -24,7 +24,7 @@ impl Driver<'_> {
             source.is_captured() && source.notes.omitted.is_some() && upstream.omits(name, case).is_none()
         };
         if self.core.dispatcher.topology().sources().any(has_ended) {
-            return Err(RunError::retryable("the source logs changes again"));
+            return Err(RunError::planned_restart("the source logs changes again"));
         }
         self.note_omissions(upstream)
     }

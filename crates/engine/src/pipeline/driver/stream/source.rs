@@ -178,9 +178,13 @@ impl Driver<'_> {
 
     fn check_source(&mut self, upstream: &Upstream) -> Result<(), RunError> {
         self.check_omissions(upstream)?;
+        if upstream.omits_generated && !self.core.preparer.omits_generated {
+            return Err(RunError::planned_restart("the source was upgraded to a version that omits generated columns"));
+        }
+
         match &upstream.file {
             Some(file) if needs_mark(file, self.core.dispatcher.log_end()) => {
-                Err(RunError::retryable(format!("the source's binlog files are now named like {}", file.file)))
+                Err(RunError::planned_restart(format!("the source's binlog files are now named like {}", file.file)))
             }
             _ => Ok(()),
         }

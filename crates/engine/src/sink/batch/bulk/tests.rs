@@ -70,8 +70,8 @@ struct Outcome {
 }
 
 /// Reads a backlog of `total` bytes at 200 MiB/s. Each of 12 slots sends `speed` bytes a second, and the loads commit
-/// in order.
-fn replay(total: usize, speed: usize, disk: usize) -> Outcome {
+/// in order. The source may give an estimate of the total.
+fn replay(total: usize, estimate: Option<usize>, speed: usize, disk: usize) -> Outcome {
     let mut bulk = bulk(256 * MIB);
     let mut outcome = Outcome::default();
     let mut unread = total;
@@ -91,6 +91,7 @@ fn replay(total: usize, speed: usize, disk: usize) -> Outcome {
         let stage = |id| loads.get(&id).map(|load| if load.1 > 0 { Stage::Uploading } else { Stage::Accepted });
         bulk.observe(now, 3600.0);
         bulk.update(collected, stage, false);
+        bulk.observe_unread(estimate.map(|estimate| estimate.saturating_sub(total - unread) as u64 * 3));
         bulk.pending.set_free_space(disk - used, 0);
         outcome.peak_disk = outcome.peak_disk.max(used);
         let read = if bulk.pressure.pauses_stream { 0 } else { unread.min(2 * MIB) };
@@ -121,8 +122,21 @@ fn loads_fill_the_slots_and_stay_few_within_the_disk() {
         (10, 10, 1024, 300, 95),
         (1, 10, 128, 64, 35),
     ] {
-        let outcome = replay(gib << 30, speed * MIB, disk * MIB);
+        let outcome = replay(gib << 30, None, speed * MIB, disk * MIB);
         assert!(outcome.loads <= loads && outcome.seconds <= seconds, "{gib} GiB, {disk} MiB free: {outcome:?}");
         assert!(outcome.peak_disk <= ((disk / 2).min(24 * 256) + 2) * MIB, "{outcome:?}");
+    }
+}
+
+#[test]
+fn slots_finish_together_at_a_known_end_and_a_wrong_end_costs_few_loads() {
+    let replay =
+        |gib: usize, estimate: Option<usize>| replay(gib << 30, estimate.map(|gib| gib << 30), 10 * MIB, 100_000 * MIB);
+    let [unknown, known] = [None, Some(5)].map(|estimate| replay(5, estimate));
+    assert!(known.seconds + 10 <= unknown.seconds && known.loads <= 60, "{unknown:?} {known:?}");
+
+    let unknown = replay(50, None);
+    for wrong in [replay(50, Some(10)), replay(50, Some(200))] {
+        assert!(wrong.loads <= unknown.loads + 50 && wrong.seconds <= unknown.seconds + 15, "{unknown:?} {wrong:?}");
     }
 }

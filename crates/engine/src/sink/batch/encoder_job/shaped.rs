@@ -25,6 +25,8 @@ pub(crate) struct ShapePlan {
     source: Arc<TableSchema>,
     /// Finds the columns that `shape` reads. Without it, all columns are decoded.
     picker: Option<ColumnPicker>,
+    /// Whether `shape` reads each column, up to the last one that it reads.
+    pub(in crate::sink::batch) reads: Vec<bool>,
     /// Locates the extra key column in a row image. Set only if the shape has one such column, no filter and no
     /// computed columns.
     copied_key: Option<ColumnPicker>,
@@ -43,6 +45,7 @@ impl ShapePlan {
 
         let inputs = shape.formulas().flat_map(|formula| formula.program.inputs());
         let inputs: BTreeSet<usize> = inputs.chain(shape.origins.iter().flat_map(Origin::inputs)).copied().collect();
+        let reads = inputs.last().into_iter().flat_map(|last| 0..=*last).map(|at| inputs.contains(&at)).collect();
         let picker = ColumnPicker::new(source, &Vec::from_iter(inputs));
         let copied_key = match *Vec::from_iter(shape.placing_inputs()) {
             [at] if computed == 0 && shape.filter.is_none() && shape.checked_keys.is_empty() => {
@@ -52,7 +55,7 @@ impl ShapePlan {
         };
 
         let replaces = encoder.mode().has_unique_key() && shape.filter.is_some() && shape.extra_key.is_empty();
-        Arc::new(Self { shape, computed, source: Arc::clone(source), picker, copied_key, replaces })
+        Arc::new(Self { shape, computed, source: Arc::clone(source), picker, reads, copied_key, replaces })
     }
 
     /// Whether these changes can bypass the shaper: the shape only adds a key column, and no update changes that
@@ -64,6 +67,19 @@ impl ShapePlan {
             Some(picker.first_is_equal(before?, after?))
         };
         images.iter().all(|image| image.op != Op::Update || keeps_key(image) == Some(true))
+    }
+
+    /// Passes the computed values of a snapshot row to `write`, unless the filter rejects the row.
+    pub(in crate::sink::batch) fn compute(
+        &self,
+        shaper: &mut Shaper,
+        meta: &RowMeta<'_>,
+        inputs: &[(usize, ColumnValue<'_>)],
+        mut write: impl FnMut(&[(usize, ColumnValue<'_>)]),
+    ) -> Shaped<()> {
+        shaper.change(&self.shape, SourceChange::of(meta), [None, Some(inputs.iter().copied())], &mut |_, _, row| {
+            write(row.and_then(|row| row.get(..self.computed)).unwrap_or_default());
+        })
     }
 
     fn change(

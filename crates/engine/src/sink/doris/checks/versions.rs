@@ -11,14 +11,15 @@ use millstream_doris_sink::{DorisClient, SinkError};
 use tokio::time::{Instant, timeout};
 
 use crate::checkpoint::DynStore;
-use crate::checkpoint::versions::Versions;
+use crate::checkpoint::versions::{PartitionSums, Versions};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::name::QualifiedName;
 use crate::sink::doris::each_table::{StartStep, each_table};
+use crate::topology::names::name_hash;
 use crate::topology::{TableEvent, Topology};
 
-/// How many of a table's partitions are remembered.
+/// How many of a table's partitions are remembered individually.
 const REMEMBERED: usize = 8;
 
 /// How many tables a start or a stop checks, and for how long. The health check does the rest.
@@ -118,11 +119,39 @@ enum Difference {
     Replaced,
 }
 
-/// The most recently written partitions, which any restore affects, and the last one, which a retention drops last.
-fn remembered(mut all: Vec<PartitionVersion>) -> Vec<(String, u64, u64)> {
-    let last = all.iter().max_by_key(|it| &it.name).map(|it| it.id);
-    all.sort_by_cached_key(|it| (Some(it.id) == last, it.version > 1, it.time.clone(), it.name.clone()));
-    all.into_iter().rev().take(REMEMBERED).map(|it| (it.name, it.id, it.version)).collect()
+/// Lists the most recently written partitions, which any restore affects, and the last one, which a retention drops last.
+fn remembered(mut partitions: Vec<PartitionVersion>, last: Option<i64>) -> Versions {
+    let all = if partitions.len() > REMEMBERED { sums(partitions.iter()) } else { None };
+
+    let newest = partitions.iter().max_by_key(|it| &it.name).map(|it| it.id);
+    partitions.sort_by_cached_key(|it| (Some(it.id) == newest, it.version > 1, it.time.clone(), it.name.clone()));
+    let partitions = partitions.into_iter().rev().take(REMEMBERED).map(|it| (it.name, it.id, it.version)).collect();
+    Versions { partitions, all, last }
+}
+
+fn sums<'p>(partitions: impl Iterator<Item = &'p PartitionVersion> + Clone) -> Option<PartitionSums> {
+    let sum = |value: fn(&PartitionVersion) -> u64| partitions.clone().map(value).fold(0, u64::wrapping_add);
+    Some(PartitionSums {
+        oldest: partitions.clone().min_by_key(|it| &it.name)?.id,
+        up_to: partitions.clone().max_by_key(|it| &it.name)?.name.clone(),
+        names: sum(|it| name_hash(&it.name)),
+        ids: sum(|it| it.id),
+        versions: sum(|it| it.version),
+    })
+}
+
+/// The sums tell nothing if a partition was dropped, or added for an earlier period.
+fn compare_sums(before: &PartitionSums, now: &[PartitionVersion]) -> Difference {
+    let Some(now) = sums(now.iter().filter(|it| it.name <= before.up_to)) else { return Difference::None };
+    if now.oldest != before.oldest || now.names != before.names {
+        Difference::None
+    } else if now.ids != before.ids {
+        Difference::PartlyReplaced
+    } else if now.versions < before.versions {
+        Difference::LowerVersion
+    } else {
+        Difference::None
+    }
 }
 
 fn has_writes(versions: &Versions) -> bool {
@@ -140,7 +169,7 @@ fn compare(before: &Versions, now: &[PartitionVersion]) -> Difference {
         if replaced.any(|(name, _, version)| name > oldest && *version > 1) {
             Difference::PartlyReplaced
         } else {
-            Difference::None
+            before.all.as_ref().map_or(Difference::None, |all| compare_sums(all, now))
         }
     } else if gone.is_empty() || !has_writes(before) && now.iter().all(|it| it.version <= 1) {
         Difference::None
@@ -190,7 +219,7 @@ pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Ans
         Verdict::Intact => None,
         _ => client.catalog().find_table(database, table).await?.map(Box::new),
     };
-    let versions = Versions { partitions: remembered(now), last: question.last };
+    let versions = remembered(now, question.last);
     Ok(Answer::Found(Found { versions, verdict, definition }))
 }
 
@@ -258,7 +287,7 @@ fn if_intact(question: &Question, before: &Versions, now: Vec<PartitionVersion>)
         return None;
     }
 
-    let versions = Versions { partitions: remembered(now), last: question.last };
+    let versions = remembered(now, question.last);
     Some(Answer::Found(Found { versions, verdict: Verdict::Intact, definition: None }))
 }
 
@@ -296,7 +325,7 @@ pub(crate) async fn baseline(client: &DorisClient, table: &QualifiedName) -> Opt
         client.catalog().partition_versions(&table.database, &table.table).await
     };
     let partitions = timeout(BRIEFLY.1, Box::pin(read)).await.ok()?.ok()??;
-    Some(Versions { partitions: remembered(partitions), last: None })
+    Some(remembered(partitions, None))
 }
 
 #[cfg(test)]
@@ -324,8 +353,25 @@ mod tests {
             ("a:1:2", "p2027:3:2", false),
             ("p2026:2:2", "", false),
         ] {
-            let before = Versions { partitions: remembered(partitions(before)), last: None };
+            let before = remembered(partitions(before), None);
             assert_eq!(has_only_later_periods(&before, &partitions(now)), expected, "{now}");
+        }
+    }
+
+    #[test]
+    fn a_change_of_an_old_partition_is_found_among_many() {
+        let recent = Vec::from_iter((20..30).map(|n| format!("p{n}:{n}:2"))).join(" ");
+        let before = remembered(partitions(&format!("p10:1:5 p12:2:5 p14:3:5 {recent}")), None);
+        for (what, changed, expected) in [
+            ("loads and a new period", "p10:1:6 p12:2:5 p14:3:9 p30:30:2", Difference::None),
+            ("a late row for a new period", "p10:1:5 p12:2:5 p13:31:2 p14:3:5", Difference::None),
+            ("a retention", "p14:3:5", Difference::None),
+            ("a retention and late rows", "p10:31:2 p12:32:2 p14:3:5", Difference::None),
+            ("a truncation", "p10:1:5 p12:31:1 p14:3:5", Difference::PartlyReplaced),
+            ("a truncation and a new period", "p10:1:5 p12:31:9 p14:3:5 p30:32:2", Difference::PartlyReplaced),
+            ("a restore in place", "p10:1:4 p12:2:5 p14:3:5", Difference::LowerVersion),
+        ] {
+            assert_eq!(compare(&before, &partitions(&format!("{changed} {recent}"))), expected, "{what}");
         }
     }
 
@@ -344,7 +390,7 @@ mod tests {
             ("a retention and a late row", "p1:1:9 p2:2:2", "p1:3:2 p2:2:2", Difference::None),
             ("a truncated partition", "p1:1:9 p2:2:2", "p1:1:9 p2:3:1", Difference::PartlyReplaced),
         ] {
-            let before = Versions { partitions: remembered(partitions(before)), last: None };
+            let before = remembered(partitions(before), None);
             assert_eq!(compare(&before, &partitions(now)), expected, "{what}");
         }
     }

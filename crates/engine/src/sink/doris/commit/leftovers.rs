@@ -22,9 +22,11 @@ const FIRST_SWEEP: Duration = Duration::from_secs(60);
 const LATER_SWEEPS: Duration = Duration::from_secs(600);
 
 impl DorisSink {
-    /// Aborts an upload that has ended without a transaction ID, and that will not be sent again.
+    /// Aborts a load whose transaction ID is unknown, and that will not be sent again.
     pub(in crate::sink::doris) fn give_up(&mut self, load: OpenLoad) {
-        if load.upload().is_none() || load.is_staged || load.is_of_mirror || !self.uses_two_phase_commit() {
+        // A mirror's upload is only saved, and is sent when it may commit.
+        let was_sent = if load.is_of_mirror { load.is_commit_requested() } else { load.upload().is_some() };
+        if !was_sent || load.is_staged || !self.uses_two_phase_commit() {
             return;
         }
 

@@ -208,6 +208,17 @@ pub(in crate::sink::doris) async fn let_publish(client: &DorisClient, database: 
     tokio::time::timeout(PUBLISH_TIMEOUT, published).await.ok();
 }
 
+/// Returns once the FE shows that a load is committed. That can be long before a busy or distant BE has said so.
+pub(in crate::sink::doris) async fn until_committed(client: &DorisClient, database: &str, label: Label) {
+    let mut backoff = Backoff::new(Duration::from_millis(40), Duration::from_secs(5));
+    loop {
+        tokio::time::sleep(backoff.next_exact()).await;
+        if matches!(client.label_status(database, label).await, Ok(TxnStatus::Committed | TxnStatus::Visible)) {
+            return;
+        }
+    }
+}
+
 /// Converts the error of a Doris query. A missing privilege is not retryable.
 pub(crate) fn unanswered(e: SinkError) -> RunError {
     if e.is_auth() {

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use millstream_doris_sink::internal::{BadValue, DorisType, Recorder, RowSet};
+use millstream_doris_sink::internal::{BadValue, DorisType, Recorder, RowSet, literal};
 use millstream_doris_sink::{DorisClient, Mode, Op, SinkError};
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
@@ -30,8 +30,10 @@ use crate::sink::event::Failed;
 use crate::sink::mapping::shaper::now;
 use crate::tasks::supervised;
 
+pub(crate) const ERRORS: &str = "ms_errors";
+
 const TABLE: SideTable<9> = SideTable {
-    name: "ms_errors",
+    name: ERRORS,
     columns: [
         ("pipeline", DorisType::VarChar(256)),
         ("target_table", DorisType::VarChar(256)),
@@ -44,6 +46,7 @@ const TABLE: SideTable<9> = SideTable {
         ("recorded_at", DorisType::DateTime { fsp: 6 }),
     ],
     key_columns: 3,
+    first_columns: 9,
 };
 /// The size of unwritten error records at which reading pauses (`FULL`), and at which no more are added
 /// (`OVERFLOW`).
@@ -364,8 +367,9 @@ async fn count(client: &DorisClient, pipeline: &str, database: &str) -> Result<V
         .await
 }
 
-fn is_of(pipeline: &str) -> String {
-    format!("`pipeline` = '{}'", pipeline.replace('\\', "\\\\").replace('\'', "''"))
+/// The condition for a pipeline's records.
+pub(crate) fn is_of(pipeline: &str) -> String {
+    format!("`pipeline` = {}", literal(pipeline))
 }
 
 /// The source table, target table, column and reason of the pipeline's records in a database.

@@ -1,10 +1,10 @@
 //! Writes a pipeline's reporting tables, `ms_errors` and `ms_freshness`. They have unique keys, so a repeated write is
 //! harmless.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use millstream_doris_sink::internal::{APPEND_SEQ, DELETE_SIGN, DorisType, Source, TableLayout, TargetColumn};
+use millstream_doris_sink::internal::{
+    APPEND_SEQ, DELETE_SIGN, DorisType, Source, TableLayout, TargetColumn, load_clock,
+};
 use millstream_doris_sink::{DorisClient, Label, Load, Mode, SinkError, TargetTable, TwoPhase};
 use serde_json::{Map, Value};
 
@@ -14,12 +14,13 @@ pub(crate) struct SideTable<const N: usize> {
     pub(crate) name: &'static str,
     pub(crate) columns: [(&'static str, DorisType); N],
     pub(crate) key_columns: usize,
+    /// How many of the columns the table has had from the start.
+    pub(crate) first_columns: usize,
 }
 
 /// A Unix time as a DATETIME in UTC.
 pub(crate) fn datetime(micros: u64) -> Value {
-    let time = crate::clock::from_unix(Duration::from_micros(micros));
-    humantime::format_rfc3339_micros(time).to_string().replace('T', " ").replace('Z', "").into()
+    load_clock::text(micros).into()
 }
 
 impl<const N: usize> SideTable<N> {
@@ -55,8 +56,12 @@ impl<const N: usize> SideTable<N> {
         lines: String,
         on_retry: OnRetry<'_>,
     ) -> Result<Label, SinkError> {
-        let plan = self.plan(database);
-        if client.catalog().describe_table(database, self.name).await?.is_none() {
+        let mut plan = self.plan(database);
+        if let Some(found) = client.catalog().describe_table(database, self.name).await? {
+            // A table that an earlier version has created may lack the later columns.
+            let is_missing = |column: &mut TargetColumn| found.columns.iter().all(|it| it.name != column.name);
+            plan.columns.extract_if(self.first_columns.., is_missing).for_each(drop);
+        } else {
             client.alter().ensure_database(database).await?;
             let layout = TableLayout::new(None, Some(1)).replicated(&client.catalog().replication(database).await?);
             client.alter().create_table(&plan, &layout).await?;

@@ -11,7 +11,7 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use millstream_doris_sink::LoadBody;
+use millstream_doris_sink::{LoadBody, TwoPhase};
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::remote::Lease;
@@ -58,6 +58,13 @@ pub(crate) struct Head {
     /// Whether the body's deletes lack the IDs of their rows, so that only its choice may be sent.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) needs_choice: bool,
+    /// Whether the load is pre-committed, and then committed by its transaction ID.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) precommits: bool,
+}
+
+pub(crate) const fn two_phase(precommits: bool) -> TwoPhase {
+    if precommits { TwoPhase::Yes } else { TwoPhase::No }
 }
 
 /// Stores each load in its own file: a JSON header line, then the body.
@@ -204,6 +211,11 @@ impl LoadLog {
         Ok(if self.size(&name)? > 0 { ChoiceFact::Stored } else { ChoiceFact::Missing })
     }
 
+    /// How a load is sent. Call it after its download.
+    pub(crate) fn two_phase(&self, label: &str) -> TwoPhase {
+        two_phase(self.body(label).is_ok_and(|(head, _)| head.precommits))
+    }
+
     fn local_size(&self, name: &str) -> u64 {
         self.path(name).and_then(std::fs::metadata).map_or(0, |file| file.len())
     }
@@ -291,7 +303,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let spill = LoadLog::new(dir.path());
         spill.clear().unwrap();
-        let head = Head { columns: "`a\n`".to_owned(), csv: true, partial: true, rows: 7, needs_choice: false };
+        let head = Head {
+            columns: "`a\n`".to_owned(),
+            csv: true,
+            partial: true,
+            rows: 7,
+            needs_choice: false,
+            precommits: true,
+        };
         let body = |text: &'static [u8]| LoadBody::from(Bytes::from_static(text));
         spill.keep("ms1_a", &head, &body(b"\n{}\n")).unwrap();
         spill.keep("ms1_b", &head, &body(b"[]\n")).unwrap();

@@ -1,18 +1,21 @@
-//! Sends the loads of the load log, which commit as soon as their bodies end.
+//! Sends the loads of the load log, which commit as soon as their bodies end. Where the pipeline has two-phase commit, they
+//! are pre-committed and then committed at once, so that a delayed request cannot commit.
 //!
-//! The loads of a checkpoint upload concurrently. Each holds back the end of its body until its turn to commit, so a
-//! table's loads commit in order. Until then it is *early*, and cancelling it leaves nothing that could still commit.
+//! The loads of a checkpoint, and the bulk loads after them, upload concurrently. Each holds back the end of its body
+//! until its turn to commit, so a table's loads commit in order, and only once a checkpoint lists them.
+//! Until then it is *early*, and cancelling it leaves nothing that could still commit.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_doris_sink::internal::{LoadedRows, Pacing, Wait};
-use millstream_doris_sink::{DorisClient, Format, Label, Load, LoadStyle, TwoPhase};
+use millstream_doris_sink::internal::{Backoff, LoadedRows, Pacing, Wait};
+use millstream_doris_sink::{CommitOutcome, DorisClient, Format, Label, Load, LoadStyle};
 use tokio::task::AbortHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::choice::{ChoiceJob, Matching};
-use super::load_log::LoadLog;
+use super::load_log::{LoadLog, two_phase};
 use crate::delivery::{Delivery, LoadId, TargetNo};
 use crate::failpoint::{Point, Subject};
 use crate::name::QualifiedName;
@@ -20,15 +23,20 @@ use crate::reason::StopReason;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::doris::DorisSink;
 use crate::sink::doris::commit::txn::visible;
+use crate::sink::doris::takeover::Owned;
 use crate::sink::doris::upload::flight::InFlightGuard;
 use crate::sink::doris::upload::load::load_with_retries;
 use crate::sink::doris::upload::open_loads::{OpenLoad, Stage};
+use crate::sink::doris::upload::slots::Kind;
 use crate::sink::doris::upload::turn::Turn;
 use crate::sink::event::{Failed, SinkEvent};
 use crate::tasks::supervised;
 
 /// How long the next attempt of a cancelled load waits for the abort of its transaction.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long early loads wait for their checkpoint, which a long source transaction can delay.
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The loads of the open epochs, and their targets.
 pub(crate) struct LoadTargets<'d> {
@@ -100,13 +108,23 @@ impl DorisSink {
         self.upload_after(target, id, targets);
     }
 
-    fn upload_after(&mut self, target: &AttachedTarget, first: LoadId, targets: &LoadTargets<'_>) {
+    pub(in crate::sink::doris) fn upload_after(
+        &mut self,
+        target: &AttachedTarget,
+        first: LoadId,
+        targets: &LoadTargets<'_>,
+    ) {
         if self.loads.get(first).is_none_or(OpenLoad::reads_table) {
             return;
         }
 
         let overlap = self.overlap(target.lane());
-        for id in targets.delivery.commits_after(first).into_iter().take(overlap) {
+        let [mut next, later] = targets.delivery.commits_after(first);
+        if later.iter().any(|id| self.loads.get(*id).is_some_and(|load| load.kind == Kind::Bulk)) {
+            next.extend(later);
+        }
+
+        for id in next.into_iter().take(overlap) {
             let Some(load) = self.loads.get(id).filter(|load| !load.reads_table()) else { break };
             if !matches!(load.stage, Stage::Uploaded) {
                 continue;
@@ -136,6 +154,26 @@ impl DorisSink {
         let cancelled = self.cancel_early(lane);
         if cancelled > 0 {
             self.reduced_overlap.insert(lane, cancelled / 2);
+        }
+    }
+
+    /// Cancels the early loads that have long had no committing load before them. They keep slots and transactions.
+    pub(crate) fn cancel_idle_early(&mut self, now: Instant) {
+        let lanes = |is: fn(&Stage) -> bool| {
+            BTreeSet::from_iter(self.loads.iter().filter(|(_, load)| is(&load.stage)).map(|(_, load)| load.lane))
+        };
+        let mut idle = lanes(|stage| matches!(stage, Stage::Early(..)));
+        if !idle.is_empty() {
+            let committing = lanes(|stage| matches!(stage, Stage::Committing(_)));
+            idle.retain(|lane| !committing.contains(lane));
+        }
+
+        self.idle_early.retain(|lane, _| idle.contains(lane));
+        for lane in idle {
+            let since = *self.idle_early.entry(lane).or_insert(now);
+            if now.saturating_duration_since(since) >= CHECKPOINT_TIMEOUT {
+                self.cancel_early(lane);
+            }
         }
     }
 
@@ -207,7 +245,9 @@ impl DorisSink {
         if let Some(flight) = &queued {
             flight.set_held(turn.is_some());
         }
-        let tracked = self.client.track_load(&target.database, &target.table, label, targets.loaded_rows(id));
+        let precommits = self.uses_two_phase_commit();
+        let table = (&*target.database, &*target.table);
+        let tracked = self.client.track_load(table, label, two_phase(precommits), targets.loaded_rows(id));
 
         Some(self.tasks.spawn(supervised(async move {
             let _tracked = tracked;
@@ -234,7 +274,9 @@ impl DorisSink {
 
                 // Ownership is confirmed after the choice is stored: a successor that finds none reads the rows again.
                 hooks.at(Point::BeforeCommit, here).await?;
-                owned.confirm_recent(&client, &saved.database).await?;
+                if !precommits {
+                    owned.confirm_recent(&client, &saved.database).await?;
+                }
                 may_commit.give();
                 Ok::<_, Failed>(())
             };
@@ -242,7 +284,7 @@ impl DorisSink {
                 if turn.is_none() {
                     may_commit.wait().await;
                 }
-                let sent = Box::pin(saved.send(&client, &load_log, before.as_ref(), &pacing)).await;
+                let sent = Box::pin(saved.send(&client, &load_log, &owned, before.as_ref(), &pacing)).await;
                 Ok(sent.map_err(|failed| flight.attribute(failed)))
             };
 
@@ -269,12 +311,13 @@ impl SavedLoad {
         format!("{}.{}", self.database, self.table)
     }
 
-    /// Sends the load with one-phase commit; its label makes retries idempotent. Returns the transaction ID if known.
+    /// Sends and commits the load; its label makes retries idempotent. Returns the transaction ID if known.
     /// `before` is the target's previous load, which must be visible before a partial update reads its missing columns.
     pub(crate) async fn send(
         &self,
         client: &DorisClient,
         load_log: &LoadLog,
+        owned: &Owned,
         before: Option<&(String, Label)>,
         pacing: &dyn Pacing,
     ) -> Result<Option<u64>, Failed> {
@@ -304,9 +347,26 @@ impl SavedLoad {
             partial: head.partial,
             body,
             rows: head.rows,
-            two_phase: TwoPhase::No,
+            two_phase: two_phase(head.precommits),
         };
         let style = LoadStyle { format, ..LoadStyle::default() };
-        load_with_retries(client, &load, style, pacing).await.map(|loaded| loaded.txn_id)
+        let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+        loop {
+            let loaded = load_with_retries(client, &load, style, pacing).await?;
+            let (Some(txn), true) = (loaded.txn_id, head.precommits) else { return Ok(loaded.txn_id) };
+
+            // A process that takes over after this check finds the transaction, and aborts it.
+            owned.confirm_since(client, &self.database, Instant::now()).await?;
+            let outcome = client.sender().paced_by(pacing).commit_tracked(&self.database, label, txn).await;
+            if let CommitOutcome::Done | CommitOutcome::AlreadyDone = outcome.map_err(|e| Failed::of(&name, e))? {
+                return Ok(Some(txn));
+            }
+
+            pacing.refused(&format!("Doris has ended transaction {txn} before its commit"));
+            sleep(backoff.next_exact()).await;
+            if let Some(slot) = pacing.before_retry() {
+                slot.await;
+            }
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Stores the one-phase loads that may still commit, so that a restart or a successor waits for them too.
+//! Stores the loads that may still commit, so that a restart or a successor waits for them too.
 //!
 //! The client lists such loads, and [`settle`] keeps their tables from being swapped, emptied or swept. Each one is
 //! either in this stored list or in a checkpoint that is not marked as committed. The list is therefore stored before
@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use millstream_doris_sink::internal::UnansweredLoad;
-use millstream_doris_sink::{DorisClient, Label, SinkError};
+use millstream_doris_sink::{DorisClient, Label, SinkError, TwoPhase};
 use serde::{Deserialize, Serialize};
 
+use super::load_log::two_phase;
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::config::{Config, Delivery, Sink};
 use crate::delivery::EpochRecord;
@@ -33,16 +34,15 @@ pub(crate) async fn settle(client: &DorisClient, database: &str, table: &str) ->
 }
 
 /// Assumes that a table has an unanswered load, because the list of the pipeline that filled it is lost. That pipeline
-/// is assumed to have used the same delivery; a two-phase load never commits automatically. A table that `is_mirror`
-/// had one-phase loads with any delivery.
-pub(crate) fn assume_unanswered(config: &Config, client: &DorisClient, table: &QualifiedName, is_mirror: bool) {
-    if !matches!(&config.sink, Sink::Doris(doris) if is_mirror || doris.delivery != Delivery::ExactlyOnce) {
+/// is assumed to have used the same delivery; a two-phase load never commits automatically.
+pub(crate) fn assume_unanswered(config: &Config, client: &DorisClient, table: &QualifiedName) {
+    if !matches!(&config.sink, Sink::Doris(doris) if doris.delivery != Delivery::ExactlyOnce) {
         return;
     }
 
     let (database, table) = table.parts();
     let label = placeholder(database, table);
-    client.add_unanswered(&UnansweredLoad::new(database.to_owned(), table.to_owned(), label, None));
+    client.add_unanswered(&UnansweredLoad::new(database.to_owned(), table.to_owned(), label, None, TwoPhase::No));
 }
 
 fn placeholder(database: &str, table: &str) -> Label {
@@ -71,6 +71,8 @@ struct StoredLoad {
     label: String,
     /// See [`UnansweredLoad::since`].
     since: Option<u64>,
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    precommits: bool,
 }
 
 /// The value of [`MetadataKey::UnansweredLoads`].
@@ -90,7 +92,13 @@ impl StoredUnanswered {
                 key: "the list of unanswered loads".to_owned(),
                 reason: format!("{}: {e}", load.label),
             })?;
-            client.add_unanswered(&UnansweredLoad::new(load.database.clone(), load.table.clone(), label, load.since));
+            client.add_unanswered(&UnansweredLoad::new(
+                load.database.clone(),
+                load.table.clone(),
+                label,
+                load.since,
+                two_phase(load.precommits),
+            ));
         }
         Ok(stored)
     }
@@ -116,6 +124,7 @@ impl StoredUnanswered {
             table: load.table,
             label: load.label.to_string(),
             since: load.since,
+            precommits: load.two_phase == TwoPhase::Yes,
         };
         let loads = client.unanswered_loads(request_lifetime()).into_iter().map(stored).collect();
         let current = Self { loads, final_in_era };

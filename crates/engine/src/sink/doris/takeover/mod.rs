@@ -50,6 +50,13 @@ pub(crate) const ARRIVAL_WAIT: Duration = Duration::from_secs(1);
 /// How long a process that takes over waits for the old process' one-phase loads to finish.
 const SENT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A transaction of this pipeline in Doris.
+struct Listed {
+    database: String,
+    label: Label,
+    status: TxnStatus,
+}
+
 /// The labels of the loads that recovery has to finish.
 fn listed_labels(state: &StoredState) -> Vec<Label> {
     let loads = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);
@@ -399,8 +406,9 @@ impl Marks {
         let own = |(database, mark): (&String, &Option<Mark>)| {
             Some((database.clone(), mark.filter(|mark| self.chosen.contains(mark))?))
         };
-        let databases = self.seen.iter().filter_map(own).collect();
-        Owned { table: self.table.clone(), marks: self.chosen.clone(), databases, confirmed_at: Arc::default() }
+        let databases = BTreeMap::from_iter(self.seen.iter().filter_map(own));
+        let checks = Arc::new(databases.keys().map(|name| (name.clone(), tokio::sync::Mutex::new(()))).collect());
+        Owned { table: self.table.clone(), marks: self.chosen.clone(), databases, confirmed_at: Arc::default(), checks }
     }
 
     /// Writes an ownership mark to a database's marker table. Returns whether the table contains it now.
@@ -449,14 +457,12 @@ impl Marks {
 
         let listed = listed_labels(state);
         let deadline = Instant::now().checked_add(SENT_TIMEOUT);
-        for database in databases {
-            while deadline.is_some_and(|deadline| Instant::now() < deadline) {
-                let open = self.labels_with_status(state, database, TxnStatus::Prepare).await?;
-                if open.iter().all(|label| listed.contains(label)) {
-                    break;
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
+        while deadline.is_some_and(|deadline| Instant::now() < deadline) {
+            let all = self.transactions(state, databases).await?.unwrap_or_default();
+            if all.iter().all(|txn| txn.status != TxnStatus::Prepare || listed.contains(&txn.label)) {
+                break;
             }
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
         Ok(())
     }
@@ -470,28 +476,38 @@ impl Marks {
         known: &LastLoads,
         databases: &BTreeSet<String>,
     ) -> Result<(), RunError> {
-        sweep(&self.client, labels, &listed_labels(state)).await?;
-        for database in databases {
-            let mut committed = self.labels_with_status(state, database, TxnStatus::Committed).await?;
-            committed.retain(|label| !known.covers(*label));
-            wait_published(&self.client, committed.into_iter().map(|label| (database.clone(), label))).await?;
+        let mut listed = self.transactions(state, databases).await?;
+        let is_open = |txn: &Listed| matches!(txn.status, TxnStatus::Prepare | TxnStatus::PreCommitted);
+        if listed.as_ref().is_none_or(|all| all.iter().any(is_open)) {
+            sweep(&self.client, labels, &listed_labels(state)).await?;
+            listed = self.transactions(state, databases).await?;
         }
-        Ok(())
+
+        let is_unknown = |txn: &Listed| txn.status == TxnStatus::Committed && !known.covers(txn.label);
+        let unknown = listed.into_iter().flatten().filter(is_unknown);
+        wait_published(&self.client, unknown.map(|txn| (txn.database, txn.label))).await
     }
 
-    /// Lists this pipeline's labels with the given transaction status. If listing is not allowed, loads from other copies of the state stay
-    /// unknown.
-    async fn labels_with_status(
+    /// Lists this pipeline's transactions. If that is not allowed, loads from other copies of the state stay unknown.
+    async fn transactions(
         &self,
         state: &StoredState,
-        database: &str,
-        status: TxnStatus,
-    ) -> Result<Vec<Label>, RunError> {
-        match self.client.list_ours(database, &Label::prefix(state.pipeline)).await {
-            Ok(rows) => Ok(rows.iter().filter(|r| r.status == status).filter_map(|r| r.label.parse().ok()).collect()),
-            Err(e) if e.is_retryable() => Err(unanswered(e)),
-            Err(_) => Ok(Vec::new()),
+        databases: &BTreeSet<String>,
+    ) -> Result<Option<Vec<Listed>>, RunError> {
+        let mut all = Vec::new();
+        for database in databases {
+            let rows = match self.client.list_ours(database, &Label::prefix(state.pipeline)).await {
+                Ok(rows) => rows,
+                Err(e) if e.is_retryable() => return Err(unanswered(e)),
+                Err(_) => return Ok(None),
+            };
+            for row in rows {
+                if let Ok(label) = row.label.parse() {
+                    all.push(Listed { database: database.clone(), label, status: row.status });
+                }
+            }
         }
+        Ok(Some(all))
     }
 
     fn mark_of(&self, target: &StoredTarget) -> Option<Mark> {

@@ -41,8 +41,10 @@ pub(crate) struct Owned {
     pub(super) marks: OwnMarks,
     /// The databases whose marker table identifies this process, each with the mark that was last seen there.
     pub(super) databases: BTreeMap<String, Mark>,
-    /// When a marker table last confirmed that this process is the active one.
+    /// When the last check began that has confirmed this process as the active one.
     pub(crate) confirmed_at: Arc<Mutex<Option<Instant>>>,
+    /// One lock for each of the `databases`, held during its check, so that a slow one delays no other database.
+    pub(super) checks: Arc<BTreeMap<String, tokio::sync::Mutex<()>>>,
 }
 
 impl Owned {
@@ -86,14 +88,27 @@ impl Owned {
     /// Confirms ownership, unless that was just done. Call it before sending loads that cannot be aborted.
     pub(crate) async fn confirm_recent(&self, client: &DorisClient, database: &str) -> Result<(), RunError> {
         let now = Instant::now();
-        let last = self.confirmed_at.lock().map_or(None, |at| *at);
-        if last.is_some_and(|at| now.duration_since(at) < MAX_CHECK_AGE) {
+        self.confirm_since(client, database, now.checked_sub(MAX_CHECK_AGE).unwrap_or(now)).await
+    }
+
+    /// Confirms ownership by a check that has begun after `since`. Loads that wait together share one.
+    pub(crate) async fn confirm_since(
+        &self,
+        client: &DorisClient,
+        database: &str,
+        since: Instant,
+    ) -> Result<(), RunError> {
+        let Some(check) = self.checks.get(database) else { return Ok(()) };
+        let _turn = check.lock().await;
+        if *lock(&self.confirmed_at) > Some(since) {
             return Ok(());
         }
+
+        let began = Instant::now();
         self.holds(client, database).await?;
-        if let Ok(mut at) = self.confirmed_at.lock() {
-            *at = Some(now);
-        }
+        let mut confirmed_at = lock(&self.confirmed_at);
+        *confirmed_at = (*confirmed_at).max(Some(began));
+        drop(confirmed_at);
         Ok(())
     }
 

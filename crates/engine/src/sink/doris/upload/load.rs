@@ -96,13 +96,15 @@ impl DorisSink {
             table: target.table.clone(),
             columns,
             has_row_id: target.kind().is_mirror(),
+            precommits: self.uses_two_phase_commit(),
             upload: upload.clone(),
         };
 
         let route = self.route(target, &upload);
         let bad_values = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
         let is_one_phase = matches!(route, Route::Table { two_phase: TwoPhase::No, .. });
-        let tracked = is_one_phase.then(|| self.client.track_load(&target.database, &target.table, upload.label, None));
+        let tracked = is_one_phase
+            .then(|| self.client.track_load((&target.database, &target.table), upload.label, TwoPhase::No, None));
         let id = upload.id;
         let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
         let task = self.tasks.spawn(supervised(async move {
@@ -184,6 +186,8 @@ struct Job {
     /// The `columns` header.
     columns: String,
     has_row_id: bool,
+    /// See [`Head::precommits`].
+    precommits: bool,
     upload: Upload,
 }
 
@@ -230,6 +234,7 @@ impl Job {
             partial: upload.columns.is_some(),
             rows: upload.rows,
             needs_choice: false,
+            precommits: self.precommits,
         };
         let _turn = if upload.is_bulk { saving.acquire().await.ok() } else { None };
         let needs_choice = save_in_log(load_log, upload.label, head, upload.body.clone(), self.has_row_id).await?;

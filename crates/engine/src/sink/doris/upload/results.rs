@@ -4,7 +4,9 @@ use tokio::task::Id;
 use tokio::time::Instant;
 
 use super::open_loads::{OpenLoad, Stage};
+use super::slots::Kind;
 use crate::counter::decrease;
+use crate::delivery::LoadRecord;
 use crate::sink::doris::DorisSink;
 use crate::sink::event::{Failed, SinkEvent, Uploaded};
 
@@ -60,6 +62,9 @@ impl DorisSink {
         self.rejected = None;
         match result {
             Ok(uploaded) if !load.is_abandoned => {
+                if load.kind == Kind::Bulk && uploaded.txn == LoadRecord::AHEAD {
+                    self.newly_saved.insert(load.lane);
+                }
                 return Some(OpenLoad { stage: Stage::Uploaded, needs_choice: uploaded.needs_choice, ..load });
             }
             // Rows in a staging table stay invisible until they are moved to the target.

@@ -1,6 +1,6 @@
 //! Executes the steps by which a renamed table gets the rows that Doris has under its former name.
 
-use millstream_doris_sink::internal::{Copied, ExistingTable, RowSet, SEQUENCE_COL};
+use millstream_doris_sink::internal::{Copied, ExistingTable, LOADED_AT, RowSet, SEQUENCE_COL};
 use millstream_doris_sink::{SinkError, TxnStatus};
 
 use super::StepJob;
@@ -10,7 +10,7 @@ use crate::clock::unix_seconds;
 use crate::name::QualifiedName;
 use crate::schema::hidden::has_column_name;
 use crate::schema::shape::DELETED_AT;
-use crate::sink::doris::copy::{ROWS_PER_COPY, columns};
+use crate::sink::doris::copy::{ROWS_PER_COPY, reloaded};
 use crate::sink::doris::dropped::obstacle;
 use crate::sink::doris::empty::{OldTable, drop_older_scratch, give_dated_name, replace};
 use crate::sink::doris::saved::unanswered::settle;
@@ -71,7 +71,7 @@ impl StepJob {
 
         let is_live = format!("{DELETED_AT} IS NULL");
         let mut names = Vec::from_iter(work.columns.iter().map(|column| column.name.clone()));
-        names.retain(|name| name != DELETED_AT);
+        names.retain(|name| name != DELETED_AT && name != LOADED_AT);
 
         let mut sums = Vec::new();
         for table in [&*self.plan.table, &*shadow.sink.table] {
@@ -87,7 +87,9 @@ impl StepJob {
     /// Whether the former table itself can become the one that loads go into.
     async fn may_take_table(&self, from: &FormerTarget, is_renamed: bool) -> Result<bool, SinkError> {
         let has_begun_copy = self.change.carried.is_some() || !self.change.copied_key.is_empty();
-        if from.stays || *from.sink.database != self.plan.database || has_begun_copy {
+        // Readers of this name have not seen the rows, so those need a new load time.
+        let has_load_time = self.plan.columns.iter().any(|column| column.name == LOADED_AT);
+        if from.stays || *from.sink.database != self.plan.database || has_begun_copy || has_load_time {
             return Ok(false);
         }
         let catalog = self.client.catalog();
@@ -141,7 +143,7 @@ impl StepJob {
 
         let number = renumbered.map(|number| number.to_string());
         let shared = Vec::from_iter(former.columns.iter().filter(|it| has_column_name(&it.name, &own)).cloned());
-        let mut values = columns(&shared, None);
+        let mut values = reloaded(&shared, None);
         values.extend(number.as_deref().map(|number| (SEQUENCE_COL, Copied::Computed(number))));
         let into = (&*self.plan.database, &*self.plan.table);
         let sql = self.client.sql();

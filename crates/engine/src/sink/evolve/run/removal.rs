@@ -40,6 +40,11 @@ impl StepJob {
         }
     }
 
+    /// The permit to remove rows of this target.
+    pub(super) fn permit<'a>(&self, reason: Reason, archive: Archive<'a>) -> Option<Permit<'a>> {
+        Some(grant(reason, archive)?.erasing(self.has_clear_text))
+    }
+
     pub(super) fn has_gap(&self) -> bool {
         self.destination.sweep.is_some_and(|sweep| sweep.has_gap)
             || self.target_notes().gap.is_some()
@@ -93,7 +98,7 @@ impl StepJob {
             }
         }
 
-        let Some(permit) = grant(reason, archive) else { return Ok(Outcome::denied()) };
+        let Some(permit) = self.permit(reason, archive) else { return Ok(Outcome::denied()) };
         match (step, rows.shard) {
             _ if former.is_some() => {
                 sweep(&self.client, rows, permit).await?;

@@ -17,7 +17,7 @@ use crate::sink::doris::checks::versions;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::evolve::convert;
 use crate::sink::evolve::fit::{definition_after, inexact_cast, name_aside};
-use crate::sink::removal::{Archive, Permit, Reason, grant};
+use crate::sink::removal::{Archive, Permit, Reason};
 use crate::topology::Outcome;
 
 /// The sentinel for the copy's progress when the new table exists but is still empty.
@@ -151,7 +151,7 @@ impl StepJob {
             }
         }
 
-        let old = match (&self.change.keep_as, grant(Reason::ReadAgain, Archive::NONE).and_then(Permit::full)) {
+        let old = match (&self.change.keep_as, self.permit(Reason::ReadAgain, Archive::NONE).and_then(Permit::full)) {
             (Some(dated), _) => OldTable::KeptAs(dated),
             (None, Some(permit)) => OldTable::Dropped(permit),
             (None, None) => return Ok(Outcome::denied()),

@@ -10,7 +10,7 @@ use crate::error::chain;
 use crate::name::QualifiedName;
 use crate::schema::hidden::has_column_name;
 use crate::schema::shape::DELETED_AT;
-use crate::sink::doris::copy::columns;
+use crate::sink::doris::copy::reloaded;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::evolve::fit::{ExtraColumns, unfit_rows};
 use crate::sink::removal::{Archive, Permit, Reason, grant};
@@ -136,7 +136,7 @@ impl StepJob {
             StaleRows::Delete => (rows.up_to(permit.spared()), None),
             _ => (rows.matching(&is_kept), None),
         };
-        self.copy_part(rows, &old.columns, &self.plan.table, &columns(&old.columns, changed)).await
+        self.copy_part(rows, &old.columns, &self.plan.table, &reloaded(&old.columns, changed)).await
     }
 
     /// Replaces the old table with the new one. Returns `None` on completion, or else the progress or obstacle.
@@ -216,7 +216,7 @@ impl StepJob {
             saved_columns = Some((whole, saved));
         }
 
-        let old = match (grant(Reason::ReadAgain, archive).and_then(Permit::full), &self.change.keep_as) {
+        let old = match (self.permit(Reason::ReadAgain, archive).and_then(Permit::full), &self.change.keep_as) {
             (None, Some(dated)) => OldTable::KeptAs(dated),
             (_, Some(dated)) if has_own_values => OldTable::KeptAs(dated),
             (Some(permit), _) => OldTable::Dropped(permit),

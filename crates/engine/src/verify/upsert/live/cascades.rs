@@ -210,7 +210,7 @@ impl Live<'_> {
             self.context
                 .progress
                 .with(|_, cursor| (cursor.widest, cursor.read) = (cursor.widest.max(widest), cursor.read.max(1)));
-            let mut rows = self.rows.hashed(&read);
+            let (mut rows, _) = self.rows.hashed(&read);
             // If the target has extra key columns, Doris may hold a stale row in addition to the equal one. Do not skip
             // such a key.
             rows.retain(|row| old.iter().filter(|old| old.key == row.key).count() < 2);
@@ -235,26 +235,10 @@ impl Live<'_> {
     /// Waits until the cascades that the stream has seen so far are applied to the table.
     pub(super) async fn wait_for_rounds(&mut self) -> Result<(), Halt> {
         let mut since = None;
-        loop {
-            let subject = Arc::clone(&self.subject);
-            let lane = self.context.link.lane;
-            let call = self.context.link.call(move |stream, loads| {
-                let cascades = stream.dispatcher.cascades();
-                let name = cascades.name(&subject.table.schema);
-                let since = since.unwrap_or_else(|| cascades.now());
-                let waits = cascades.oldest(Some(&name)).is_some_and(|oldest| oldest <= since);
-                loads.hurry_rounds(lane, waits);
-                Ok(Some((since, waits)))
-            });
-            let (now, waits) = call.await;
-            if !waits {
-                return Ok(());
-            }
-            since = Some(now);
+        while self.watch.pause_for_rounds(&mut since).await {
             self.mark().await?;
-            self.context.progress.waits(Some("foreign key cascades are being applied"));
-            tokio::time::sleep(core::time::Duration::from_millis(50)).await;
         }
+        Ok(())
     }
 
     /// Compares values. Keys that differ are compared again, until no cascade can explain them.

@@ -167,7 +167,7 @@ impl Live<'_> {
             let (read, end) = piece??;
 
             self.rows.layout.take_bad_values();
-            for row in self.rows.selected(&read, RowText::clone) {
+            for row in self.rows.selected(&read, |_, text| text.clone()) {
                 sums = sums.plus(self.sums_of(&row.value, changes.is_normalized));
             }
             let bad_values = self.rows.layout.take_bad_values();

@@ -198,7 +198,7 @@ impl Live<'_> {
             total = total.saturating_add(batch.len());
             for row in batch {
                 widest = widest.max(row.packet().len());
-                if let Some(text) = rows.selected(core::slice::from_ref(&row), RowText::clone).pop() {
+                if let Some(text) = rows.selected(core::slice::from_ref(&row), |_, text| text.clone()).pop() {
                     take(rows, row, text.value);
                 }
             }

@@ -66,19 +66,21 @@ impl Model {
         let delivery = &self.world.delivery;
         let record = self.world.record.as_ref().unwrap();
         let label = |id| delivery.label(id).unwrap();
-        let early = delivery.commits_after(id);
+        let [listed, later] = delivery.commits_after(id);
+        let early = [listed.as_slice(), &later].concat();
         self.early.retain(|other| delivery.has(*other));
         if !early.starts_with(self.early.strip_prefix(&[id]).unwrap_or(&self.early)) {
             return Err(format!("{id:?} and {early:?} wait for the slots of {:?}", self.early));
         }
-        if !early.iter().all(|id| record.loads.iter().any(|load| load.label == label(*id))) {
-            return Err(format!("{early:?} are not all in the checkpoint"));
+        let is_recorded = |id: &LoadId| record.loads.iter().any(|load| load.label == label(*id));
+        if !listed.iter().all(is_recorded) || later.iter().any(is_recorded) {
+            return Err(format!("the checkpoint does not end between {listed:?} and {later:?}"));
         }
         let load = number(label(id));
         self.complete.insert(load);
         self.complete
             .extend(early.iter().filter(|_| self.flaw == Some(Flaw::NothingHeldBack)).map(|id| number(label(*id))));
-        self.overlaps = self.overlaps.saturating_add(early.len());
+        self.overlaps = self.overlaps.saturating_add(listed.len().min(later.len()));
         self.early = early;
         let arrives = self.world.random.bool();
         self.doris.receive(arrives.then_some(load), &self.world);
@@ -130,7 +132,7 @@ impl Model {
     }
 }
 
-/// Returns how often a load was uploading before its turn.
+/// Returns how often loads of the checkpoint and of a later one were both uploading before their turn.
 fn run(seed: u64, flaw: Option<Flaw>) -> Result<usize, String> {
     let world = World::new(seed, Delivery::new(1, 1));
     let mut model = Model {

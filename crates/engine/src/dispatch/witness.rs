@@ -1,0 +1,246 @@
+//! Corrects a table's histories with the repairs of an upsert target, after a foreign key cascade or a doubt.
+//!
+//! That target, the *witness*, tells which rows have changed and what they were.
+//!
+//! | Rule | Without it |
+//! |---|---|
+//! | The witness has every row of the table, and changes only through loads | a history misses a change |
+//! | Its repair and the rows of the histories are sealed into the same epoch | a crash loses or repeats a row |
+//! | That epoch does not commit without a history, unless the history is in doubt | the same |
+//! | A repair waits for the chunks that a history began to read before it | an older row follows the correction |
+//! | A history that cannot take the rows is in doubt | it differs in silence |
+//! | So is one whose witness is read again during the doubt | the snapshot hides what has changed |
+
+use millstream_binlog::ColumnValue;
+use millstream_doris_sink::{Op, RowMeta};
+
+use super::Dispatcher;
+use crate::checkpoint::{Altering, Doubt, DoubtCause};
+use crate::delivery::TargetNo;
+use crate::error::RunError;
+use crate::merge::ChunkId;
+use crate::name::QualifiedName;
+use crate::schema::default::ColumnDefault;
+use crate::sink::batch::attached_target::AttachedTarget;
+use crate::sink::index::{TableIndex, TargetIndex};
+use crate::sink::mapping::shaper::now;
+use crate::topology::{Correction, Destination, TableEvent};
+
+pub(crate) type Image<'r, 'v> = Option<&'r [(usize, ColumnValue<'v>)]>;
+
+fn has_filter(target: &AttachedTarget) -> bool {
+    target.mapping.shape().is_some_and(|shape| shape.filter.is_some())
+}
+
+/// Whether an upsert target shows each change that `history` would get.
+fn shows_changes_of(upsert: &AttachedTarget, history: &AttachedTarget, columns: usize) -> bool {
+    let has_column = |at| upsert.mapping.ordinal(at).is_some() || history.mapping.ordinal(at).is_none();
+    upsert.mode.holds_current_rows()
+        && !has_filter(upsert)
+        && upsert.mapping.shape().is_none_or(|shape| shape.keep_deleted.is_none())
+        && (0..columns).all(has_column)
+}
+
+impl Dispatcher {
+    /// The targets that can be the witness of a history once they have their snapshot.
+    fn possible_witnesses<'d>(&'d self, history: &'d AttachedTarget) -> impl Iterator<Item = &'d AttachedTarget> {
+        let source = self.table(history.source).filter(|it| !it.access.is_whole() && !it.access.sql.is_filtered());
+        self.targets_of_table(history.source).filter(move |upsert| {
+            // A filter may read an old value that the witness hides.
+            let has_old_values = !has_filter(history) || upsert.mapping.shape().is_none_or(|it| !it.hides_values());
+            source.is_some_and(|source| {
+                upsert.mode.has_unique_key()
+                    && !upsert.partial_updates
+                    && has_old_values
+                    && shows_changes_of(upsert, history, source.schema.columns.len())
+                    && source.schema.key.iter().all(|at| upsert.mapping.ordinal(*at).is_some())
+            })
+        })
+    }
+
+    fn witness<'d>(&'d self, history: &'d AttachedTarget) -> Option<&'d AttachedTarget> {
+        self.possible_witnesses(history).find(|it| self.merge.is_live(it.group))
+    }
+
+    fn histories_of(&self, table: TableIndex) -> impl Iterator<Item = &AttachedTarget> {
+        self.targets_of_table(table).filter(|it| it.mode.is_history())
+    }
+
+    /// Why the source table may have changed without row events, if a repair of this target would show that.
+    fn cause_of_repair(&self, target: &AttachedTarget, is_round: bool) -> Option<DoubtCause> {
+        // The foreign key may have been dropped since its cascade.
+        if is_round {
+            return Some(DoubtCause::Cascades);
+        }
+        let doubt = self.topology.target_notes(target.no).ok()?.comparison.doubt?;
+        Some(doubt.cause).filter(|cause| *cause != DoubtCause::UncheckedLoad)
+    }
+
+    /// The histories that get the repairs of this target. `None` while one of them cannot take rows. `later` is the first
+    /// chunk that was opened after the repair had read the source.
+    pub(crate) fn histories_of_witness(
+        &mut self,
+        target: TargetIndex,
+        is_round: bool,
+        later: ChunkId,
+    ) -> Option<Vec<TargetIndex>> {
+        let Some((own, cause)) = self.target(target).and_then(|it| Some((it, self.cause_of_repair(it, is_round)?)))
+        else {
+            return Some(Vec::new());
+        };
+        let table = own.source;
+
+        let is_served = |history: &&AttachedTarget| self.witness(history).is_some_and(|it| it.no == own.no);
+        let late = self.delivery.late_lanes();
+        let is_ready = |history: &AttachedTarget| {
+            !history.gate.holds_loads()
+                && !late.contains(&history.lane())
+                && self.topology.may_read(history.no)
+                && self.merge.ahead(history.group).is_none()
+                && !self.merge.has_watermarks(history.group)
+                && !self.merge.has_chunk_before(history.group, later)
+        };
+        if !self.histories_of(table).filter(is_served).all(is_ready) {
+            return None;
+        }
+
+        let served = Vec::from_iter(self.histories_of(table).filter(is_served).map(|it| (it.no, it.group)));
+        let witnessed = self.histories_of(table).filter(|it| self.witness(it).is_some()).map(|it| it.no).collect();
+        self.note_missed_repair(&self.qualified_name(table).ok()?, witnessed, cause);
+
+        // A later delete of an appended row must arrive, also if the snapshot has not read its key yet.
+        for (_, group) in &served {
+            self.merge.keep_emitting(*group);
+        }
+        Some(served.into_iter().filter_map(|(no, _)| self.find_target(no)).collect())
+    }
+
+    /// The histories that will get the rows which a cascade has changed in this table.
+    pub(super) fn witnessed_histories(&self, table: TableIndex) -> Vec<TargetNo> {
+        // A history has the rows of a witness with which it shares its snapshot.
+        let is_witnessed = |history: &&AttachedTarget| {
+            self.possible_witnesses(history).any(|it| self.merge.is_live(it.group) || it.group == history.group)
+        };
+        self.histories_of(table).filter(is_witnessed).map(|it| it.no).collect()
+    }
+
+    /// Puts a table's histories in doubt, except those that are `served`.
+    pub(crate) fn note_missed_repair(&mut self, table: &QualifiedName, served: Vec<TargetNo>, cause: DoubtCause) {
+        let name = self.topology.find(table).filter(|it| !self.topology.unaware_histories(it, &served).is_empty());
+        self.events.extend(name.cloned().map(|table| TableEvent::HistoriesDoubted { table, served, cause }));
+    }
+
+    /// Whether a comparison of `upsert` that finds no difference proves that `history` has missed nothing.
+    fn vouches_for(&self, upsert: &AttachedTarget, history: &AttachedTarget) -> bool {
+        let is_filled = |it: &Destination| it.rebuild.is_some() || it.altering().is_some_and(Altering::fills);
+        // A mirror also deletes a row whose generated columns differ, but the counts of a history then do not add up.
+        let matches_loosely = self
+            .table(upsert.source)
+            .is_some_and(|it| it.schema.key.is_empty() && it.defaults.iter().any(ColumnDefault::is_generated));
+
+        self.merge.is_live(upsert.group)
+            && !matches_loosely
+            && self.topology.destination(upsert.no).is_ok_and(|it| !is_filled(it))
+            && self.table(upsert.source).is_some_and(|it| shows_changes_of(upsert, history, it.schema.columns.len()))
+    }
+
+    /// The histories whose doubt ends with that of this upsert target.
+    pub(crate) fn vouched_histories(&self, upsert: TargetNo, was_repaired: bool) -> Vec<TargetNo> {
+        let Some(upsert) = self.target_by_number(upsert) else { return Vec::new() };
+        let is_vouched = |history: &&AttachedTarget| {
+            let has_repairs = self.witness(history).is_some_and(|it| it.no == upsert.no);
+            self.vouches_for(upsert, history) && (has_repairs || !was_repaired)
+        };
+        self.histories_of(upsert.source).filter(is_vouched).map(|it| it.no).collect()
+    }
+
+    /// Tells the topology how the doubt of each history will end, where that has changed.
+    pub(crate) fn review_histories(&mut self) {
+        if self.has_events() {
+            return;
+        }
+
+        let mut events = Vec::new();
+        for (no, doubt) in self.topology.doubted_histories() {
+            // A start attaches its targets one table at a time.
+            let Some(history) = self.target_by_number(no) else { continue };
+            let correction = self.correction(history, doubt);
+            events.extend(self.topology.is_news(no, correction).then_some(TableEvent::HistoryReviewed(no, correction)));
+        }
+        self.events.extend(events);
+    }
+
+    fn correction(&self, history: &AttachedTarget, doubt: Doubt) -> Correction {
+        let doubt_of = |upsert: &AttachedTarget| self.topology.target_notes(upsert.no).ok()?.comparison.doubt;
+        let vouching = self.targets_of_table(history.source).filter(|upsert| self.vouches_for(upsert, history));
+        if let Some(shared) = vouching.filter_map(doubt_of).find(|it| it.id == doubt.id) {
+            return Correction::ByComparison { has_failed: shared.has_failed };
+        }
+
+        // Without a witness, each recurrence would add a copy of the table.
+        let needs_witness = doubt.cause.recurs();
+        let is_busy = !self.merge.is_live(history.group) || !self.topology.is_open(history.no);
+        if self.topology.is_plain_log(history.no) {
+            Correction::Needless
+        } else if !self.topology.may_restate(history.no)
+            || needs_witness && self.possible_witnesses(history).next().is_none()
+        {
+            Correction::OnRequest
+        } else if is_busy || needs_witness && self.witness(history).is_none() {
+            Correction::Later
+        } else {
+            Correction::BySnapshot
+        }
+    }
+
+    /// The histories in the Doris table of `target` whose corrections may be uncommitted. No binlog has those rows.
+    pub(super) fn with_open_corrections(&self, target: TargetNo) -> Vec<TargetNo> {
+        let lane = self.delivery.lane(target);
+        let closed = self.delivery.filling().saturating_sub(1);
+        let open = self.corrected.iter().filter(|(no, epoch)| **epoch >= closed && self.delivery.lane(**no) == lane);
+        open.map(|(no, _)| *no).collect()
+    }
+
+    /// Lets an epoch commit without these corrections. The events must be applied first, since a restart would lose the rows.
+    pub(crate) fn give_up_corrections(&mut self, target: TargetNo) -> Vec<TableEvent> {
+        let mut events = Vec::new();
+        for no in self.with_open_corrections(target) {
+            self.corrected.remove(&no);
+            let Some(source) = self.target_by_number(no).map(|it| it.source) else { continue };
+            let Ok(table) = self.topology.source_of(no).cloned() else { continue };
+
+            let served = self.histories_of(source).map(|it| it.no).filter(|other| *other != no).collect();
+            events.push(TableEvent::HistoriesDoubted { table, served, cause: DoubtCause::Cascades });
+        }
+        events
+    }
+
+    /// Appends the change that a repair has found in a source row of about `bytes`. `row` numbers the changes of a repair.
+    pub(crate) fn append_correction(
+        &mut self,
+        history: TargetIndex,
+        [before, after]: [Image<'_, '_>; 2],
+        row: u32,
+        bytes: usize,
+    ) -> Result<(), RunError> {
+        let op = match (before, after) {
+            (Some(_), Some(_)) => Op::Update,
+            (None, Some(_)) => Op::Create,
+            (Some(_), None) => Op::Delete,
+            (None, None) => return Ok(()),
+        };
+
+        if let Some(no) = self.target(history).map(|it| it.no) {
+            self.corrected.insert(no, self.delivery.filling());
+        }
+
+        let seq = self.outputs.next_seq()?;
+        let at = self.cursor.at.position();
+        let ts_micros = Some(now());
+        let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row, ts_micros };
+
+        self.outputs.accept(history, 1);
+        let before = || Some(before?.iter().copied());
+        self.outputs.emit_sized(history, &meta, bytes, before, || Some(after?.iter().copied()))
+    }
+}
