@@ -264,8 +264,8 @@ impl Server {
     /// Runs statements that prepare an XA transaction in a new root session, so that another session can commit or roll
     /// it back.
     ///
-    /// On MySQL 5.7, this waits until InnoDB has detached the transaction from the session. An earlier XA COMMIT would
-    /// succeed and be logged, but leave the rows invisible and locked.
+    /// This waits until the server has detached the transaction from the session. An earlier XA COMMIT would not find it.
+    /// If only InnoDB is not ready, it would succeed and be logged, but leave the rows invisible and locked.
     #[track_caller]
     pub fn prepare_xa(&self, statements: &str) {
         let mut session = self.session().expect("a session");
@@ -274,12 +274,16 @@ impl Server {
             panic!("{message}\nin: {statements}");
         }
         drop(session);
-        let query = format!("SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = {id}");
+
+        let holders = format!(
+            "SELECT ID FROM information_schema.PROCESSLIST WHERE ID = {id}
+             UNION SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = {id}"
+        );
         let deadline = Instant::now() + Duration::from_secs(60);
-        while self.flavor() == Flavor::Mysql57 {
+        loop {
             // The server refreshes `INNODB_TRX` only after it has not been queried for 100 ms.
             std::thread::sleep(Duration::from_millis(fastrand::u64(110..250)));
-            if self.value(&query) == "0" {
+            if self.sql(&holders).is_empty() {
                 return;
             }
             assert!(Instant::now() < deadline, "session {id} does not end");
