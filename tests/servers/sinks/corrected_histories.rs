@@ -1,6 +1,8 @@
 //! A history is corrected after cascades and doubts, and is not complete until then.
 
-use millstream_tests::doris::{Fault, Knob};
+use std::time::Duration;
+
+use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::rig::{Rig, assert_says, plain};
 use millstream_tests::server::{self, Flavor};
 
@@ -137,35 +139,65 @@ fn a_correction_arrives_once_through_a_kill_and_rejected_loads() {
     assert_replays_to_source(&rig, "t");
 }
 
-#[test]
-fn a_cascade_reaches_a_history_whose_loads_are_delayed_until_a_kill() {
-    let Some(rig) = on(Flavor::Mariadb1011, FAMILY) else { return };
+/// A pipeline with a cascade that Doris has committed only in one target of `child`, since the other one has this fault.
+fn half_repaired(refusing: &str, fault: Fault) -> Option<Rig> {
+    let mut rig = on(Flavor::Mariadb1011, FAMILY)?;
+    rig.sink = "retry_quarantined = '1s'".to_owned();
     rig.go_live();
-    let too_many_versions = Fault::TabletError { err: -235, above_rows: 0 };
-    rig.sim().set(Knob::always(too_many_versions).table(&rig.expand("log_$db.child")));
-    rig.source_sql("DELETE FROM parent WHERE id = 1");
-    rig.until("the repair of the upsert target", || rig.row_count(&rig.up, "child") == 2);
+    rig.sim().set(Knob::always(fault).table(&rig.expand(&format!("{refusing}_$db.child"))));
 
-    rig.kill();
-    rig.sim().clear_knobs();
-    rig.go_live();
-    assert_replays_to_source(&rig, "child");
+    rig.source_sql("DELETE FROM parent WHERE id = 1");
+    rig.until("one half", || rig.row_count(&rig.up, "child") == 2 || rig.history("child").contains("d1"));
+    Some(rig)
+}
+
+const TOO_MANY_VERSIONS: Fault = Fault::TabletError { err: -235, above_rows: 0 };
+
+#[test]
+fn a_delayed_half_of_a_repair_needs_no_snapshot() {
+    for refusing in ["log", "up"] {
+        let Some(rig) = half_repaired(refusing, TOO_MANY_VERSIONS) else { return };
+        rig.expect(&format!("wait --timeout 3s --target {refusing}_$db.child"), 1, "not complete");
+        rig.sim().clear_knobs();
+        rig.catch_up(&[]);
+
+        rig.kill();
+        rig.run_well();
+        assert_eq!(rig.history("child"), "r1 r2 r3 d1", "{refusing}");
+    }
+}
+
+/// Restarts the pipeline after Doris has lost one half of a repair.
+fn assert_recovers_from(fault: &Fault) {
+    for (refusing, expected) in [("log", "r1 r2 r3 t r2 r3"), ("up", "r1 r2 r3 d1 t r2 r3")] {
+        let Some(rig) = half_repaired(refusing, fault.clone()) else { return };
+        rig.kill();
+        rig.sim().clear_knobs();
+        rig.sim().advance(Duration::from_secs(2 * 3600));
+
+        rig.go_live();
+        assert_eq!(rig.history("child"), expected, "{refusing}");
+
+        rig.source_sql("DELETE FROM parent WHERE id = 2");
+        rig.catch_up(&[]);
+        assert_eq!(rig.history("child"), format!("{expected} d2"), "{refusing}");
+        assert_eq!(rig.query("SELECT id FROM up_$db.child"), ["3"]);
+    }
 }
 
 #[test]
-fn a_cascade_reaches_a_history_that_is_quarantined_by_its_load() {
-    let Some(mut rig) = on(Flavor::Mariadb1011, FAMILY) else { return };
-    rig.sink = "retry_quarantined = '1s'".to_owned();
-    rig.go_live();
-    rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table(&rig.expand("log_$db.child")));
-    rig.source_sql("DELETE FROM parent WHERE id = 1");
-    rig.until("the quarantine", || rig.status_text().contains("quarantined log_"));
-    rig.until("the repair of the upsert target", || rig.row_count(&rig.up, "child") == 2);
+fn a_history_is_right_if_half_of_a_repair_is_delayed_until_a_kill() {
+    assert_recovers_from(&TOO_MANY_VERSIONS);
+}
 
-    rig.kill();
-    rig.sim().clear_knobs();
-    rig.go_live();
-    assert_replays_to_source(&rig, "child");
+#[test]
+fn a_history_is_right_if_half_of_a_repair_causes_a_quarantine() {
+    assert_recovers_from(&Fault::FilterRows { rows: 1 });
+}
+
+#[test]
+fn a_history_is_right_if_doris_aborts_half_of_a_repair() {
+    assert_recovers_from(&Fault::NotMaster { op: Op::Commit, text: None });
 }
 
 #[test]

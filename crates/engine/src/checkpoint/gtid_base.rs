@@ -187,8 +187,18 @@ mod tests {
             let targets = (u32::from(epoch > 1)..100).map(change).collect();
             let loads = Vec::new();
             let xa = XaChange::default();
-            let record =
-                EpochRecord { epoch, era: 0, committed: true, previous, next, targets, loads, output_bytes: None, xa };
+            let record = EpochRecord {
+                epoch,
+                era: 0,
+                committed: true,
+                previous,
+                next,
+                targets,
+                loads,
+                ties: Vec::new(),
+                output_bytes: None,
+                xa,
+            };
             store.write_record(0, &record).unwrap();
             store.mark_committed(0, epoch).unwrap();
             let read = store.read().unwrap().unwrap();

@@ -109,7 +109,8 @@ impl<B: Backend + ?Sized> Store<B> {
         let previous = record.previous.clone();
         let next = record.next.clone();
         let xa = record.xa.clone();
-        Ok((EpochRecord { previous, next, targets, loads, xa, ..*record }, repeats))
+        let ties = record.ties.clone();
+        Ok((EpochRecord { previous, next, targets, loads, ties, xa, ..*record }, repeats))
     }
 }
 
@@ -183,7 +184,18 @@ mod tests {
         let previous = at(epoch);
         let next = at(epoch + 1);
         let xa = XaChange::default();
-        EpochRecord { epoch, era: 0, committed: false, previous, next, targets, loads, output_bytes: None, xa }
+        EpochRecord {
+            epoch,
+            era: 0,
+            committed: false,
+            previous,
+            next,
+            targets,
+            loads,
+            ties: Vec::new(),
+            output_bytes: None,
+            xa,
+        }
     }
 
     #[test]

@@ -30,6 +30,7 @@ fn record(epoch: u64, era: u32) -> EpochRecord {
             more: false,
             staged: false,
         }],
+        ties: Vec::new(),
         output_bytes: None,
         xa: Default::default(),
     }

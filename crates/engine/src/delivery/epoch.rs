@@ -3,6 +3,7 @@
 mod lanes;
 mod late;
 mod open;
+mod ties;
 mod unfinished;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -11,7 +12,8 @@ use self::lanes::{Carrier, Lanes};
 use millstream_doris_sink::Mode;
 
 use crate::delivery::{
-    CommitPermit, EpochRecord, LoadEnd, LoadId, LoadRecord, TargetChange, TargetNo, TargetOffset, TargetState, XaChange,
+    CommitPermit, EpochRecord, LoadEnd, LoadId, LoadRecord, TargetChange, TargetNo, TargetOffset, TargetState, Tie,
+    XaChange,
 };
 use crate::mutants::{Broken, Rules};
 
@@ -173,6 +175,9 @@ pub struct Delivery {
     unmarked: Option<Unmarked>,
     superseded: Vec<String>,
     lanes: Lanes,
+    ties: Vec<Tie>,
+    /// The histories with a tie of which some loads were discarded.
+    untied: Vec<TargetNo>,
     rules: Rules,
 }
 
@@ -199,6 +204,8 @@ impl Delivery {
             unmarked: None,
             superseded: Vec::new(),
             lanes: Lanes::new(),
+            ties: Vec::new(),
+            untied: Vec::new(),
             rules: Rules::NONE_BROKEN,
         }
     }
@@ -260,6 +267,8 @@ impl Delivery {
     /// no later checkpoint includes it. Returns its uncommitted PRECOMMITTED transactions, which the caller must abort,
     /// and its state before the closed epoch if that epoch changes it.
     pub fn drop_target(&mut self, target: TargetNo) -> (Vec<u64>, Option<TargetState>) {
+        self.break_ties(target);
+
         let mut pending = Vec::new();
         self.loads.retain(|id, load| {
             let ours = id.target == target;
@@ -480,7 +489,7 @@ impl Delivery {
                     loads.push(load.record(*id, txn));
                 }
 
-                let record = EpochRecord {
+                let mut record = EpochRecord {
                     epoch,
                     era: self.era,
                     committed: false,
@@ -488,9 +497,11 @@ impl Delivery {
                     next: closed.next.clone(),
                     targets: closed.targets.clone(),
                     loads,
+                    ties: Vec::new(),
                     output_bytes: closed.extra.output_bytes,
                     xa: closed.extra.xa.clone(),
                 };
+                record.ties = self.record_ties(epoch);
                 self.enter(Phase::Writing);
                 Step::Write(Box::new(record))
             }

@@ -21,7 +21,7 @@ pub(crate) use atomic::{PublishStep, Waiting, next_move};
 pub(crate) use choices::ChoiceFact;
 pub use epoch::{Delivery, Extra, PrecommitAge, Sealed, Step};
 pub(crate) use kind::TargetKind;
-pub(crate) use record::CommitPermit;
+pub(crate) use record::{CommitPermit, Tie};
 pub use record::{EpochRecord, LoadEnd, LoadId, LoadRecord, TargetChange, TargetNo, TargetState, XaChange};
 pub use recovery::{LoadAction, LoadFate, RecoveryPlan, TxnFact, fate, plan};
 pub(crate) use recovery::{is_leftover, smallest};

@@ -107,6 +107,34 @@ impl XaChange {
     }
 }
 
+/// The loads of one epoch with a history's corrections, and with the repair of its witness. They are right only
+/// together, because no binlog can supply their rows again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tie {
+    /// The history.
+    pub history: TargetNo,
+    /// The upsert target.
+    pub witness: TargetNo,
+    /// The epoch in which the loads were sealed.
+    pub epoch: u64,
+    /// Whether some of them were postponed to a later checkpoint, so that a restart loses them.
+    pub has_unlisted: bool,
+}
+
+impl Tie {
+    /// Whether Doris has all of the loads or none, after the recovery of the checkpoint of `epoch` with these `loads`.
+    /// `is_visible` is `None` if a load's outcome is unknown.
+    pub(crate) fn holds(self, epoch: u64, loads: &[LoadRecord], is_visible: impl Fn(LoadId) -> Option<bool>) -> bool {
+        let is_tied = |id: &LoadId| id.epoch == self.epoch && [self.history, self.witness].contains(&id.target);
+        let outcomes = Vec::from_iter(loads.iter().map(|load| load.id).filter(is_tied).map(is_visible));
+
+        let has_all = !self.has_unlisted && outcomes.iter().all(|it| *it == Some(true));
+        // An earlier checkpoint may have committed the other loads.
+        let has_none = self.epoch == epoch && outcomes.iter().all(|it| *it == Some(false));
+        has_all || has_none
+    }
+}
+
 /// The checkpoint of one epoch, written before its loads are committed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochRecord {
@@ -124,6 +152,9 @@ pub struct EpochRecord {
     pub targets: Vec<TargetChange>,
     /// Its loads, by target and part.
     pub loads: Vec<LoadRecord>,
+    /// The ties of this epoch and earlier ones that have uncommitted loads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ties: Vec<Tie>,
     /// For JSON Lines output to a file: the file's length in bytes at the end of this epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output_bytes: Option<u64>,

@@ -257,6 +257,7 @@ mod tests {
             next: place(9),
             targets: vec![TargetChange { target: TargetNo(1), previous: state(1), next: state(9) }],
             loads: vec![load(0, 3), load(1, 6)],
+            ties: Vec::new(),
             output_bytes: None,
             xa: Default::default(),
         }

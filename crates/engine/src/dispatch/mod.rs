@@ -218,8 +218,8 @@ pub(crate) struct Dispatcher {
     topology: Topology,
     /// Table events that the driver has not applied yet. The stream waits for them.
     events: VecDeque<TableEvent>,
-    /// The epoch in which each history has got its last [correction](witness).
-    corrected: BTreeMap<TargetNo, u64>,
+    /// When this run has first seen each history in doubt after a lost [repair](witness), in Unix milliseconds.
+    lost_repairs: BTreeMap<TargetNo, u64>,
     tables: Slab<TableIndex, Captured>,
     names: Names,
     /// The table of each group.
@@ -290,7 +290,7 @@ impl Dispatcher {
             inflater: None,
             topology,
             events: VecDeque::new(),
-            corrected: BTreeMap::new(),
+            lost_repairs: BTreeMap::new(),
             tables: Slab::default(),
             names: Names { tables: HashMap::new(), case },
             next_group: GroupId(0),

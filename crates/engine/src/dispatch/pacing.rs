@@ -175,10 +175,6 @@ impl Dispatcher {
     /// without them. Returns the target's index, or `None` if it does not block the epoch.
     pub(crate) fn postpone_loads(&mut self, target: TargetNo) -> Option<TargetIndex> {
         let index = self.outputs.index_of(target)?;
-        if !self.with_open_corrections(target).is_empty() {
-            return None;
-        }
-
         let all = self.delivery.put_off_lane(target);
         let is_any = !all.is_empty();
 

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | The witness has every row of the table, and changes only through loads | a history misses a change |
 //! | Its repair and the rows of the histories are sealed into the same epoch | a crash loses or repeats a row |
-//! | That epoch does not commit without a history, unless the history is in doubt | the same |
+//! | If Doris gets only some of these loads, the history is in doubt | the same |
+//! | It then takes no corrections until the witness has made up for its part | a row is repeated |
 //! | A repair waits for the chunks that a history began to read before it | an older row follows the correction |
 //! | A history that cannot take the rows is in doubt | it differs in silence |
 //! | So is one whose witness is read again during the doubt | the snapshot hides what has changed |
@@ -72,8 +73,24 @@ impl Dispatcher {
         if is_round {
             return Some(DoubtCause::Cascades);
         }
-        let doubt = self.topology.target_notes(target.no).ok()?.comparison.doubt?;
+        let doubt = self.topology.doubt_of(target.no)?;
         Some(doubt.cause).filter(|cause| *cause != DoubtCause::UncheckedLoad)
+    }
+
+    /// Whether a history waits for its snapshot after a broken tie.
+    fn has_lost_repair(&self, history: TargetNo) -> bool {
+        self.topology.doubt_of(history).is_some_and(|it| it.cause == DoubtCause::LostRepair)
+            && self.topology.may_restate(history)
+    }
+
+    /// Whether the witness may yet repeat a repair whose rows the history already has.
+    fn may_repeat_repair(&self, history: &AttachedTarget) -> bool {
+        let Some((since, table)) = self.lost_repairs.get(&history.no).zip(self.table(history.source)) else {
+            return false;
+        };
+        let doubt = self.witness(history).and_then(|witness| self.topology.doubt_of(witness.no));
+        let oldest_cascade = self.cascades.oldest(Some(&self.cascades.name(&table.schema)));
+        doubt.is_some_and(Doubt::is_due) || oldest_cascade.is_some_and(|oldest| oldest <= *since)
     }
 
     /// The histories that get the repairs of this target. `None` while one of them cannot take rows. `later` is the first
@@ -90,7 +107,9 @@ impl Dispatcher {
         };
         let table = own.source;
 
-        let is_served = |history: &&AttachedTarget| self.witness(history).is_some_and(|it| it.no == own.no);
+        let is_served = |history: &&AttachedTarget| {
+            self.witness(history).is_some_and(|it| it.no == own.no) && !self.has_lost_repair(history.no)
+        };
         let late = self.delivery.late_lanes();
         let is_ready = |history: &AttachedTarget| {
             !history.gate.holds_loads()
@@ -160,6 +179,10 @@ impl Dispatcher {
             return;
         }
 
+        let lost = self.topology.doubted_histories().filter(|(_, doubt)| doubt.cause == DoubtCause::LostRepair);
+        let since = |no| self.lost_repairs.get(&no).copied().unwrap_or_else(|| self.cascades.now());
+        self.lost_repairs = lost.map(|(no, _)| (no, since(no))).collect();
+
         let mut events = Vec::new();
         for (no, doubt) in self.topology.doubted_histories() {
             // A start attaches its targets one table at a time.
@@ -171,14 +194,13 @@ impl Dispatcher {
     }
 
     fn correction(&self, history: &AttachedTarget, doubt: Doubt) -> Correction {
-        let doubt_of = |upsert: &AttachedTarget| self.topology.target_notes(upsert.no).ok()?.comparison.doubt;
         let vouching = self.targets_of_table(history.source).filter(|upsert| self.vouches_for(upsert, history));
-        if let Some(shared) = vouching.filter_map(doubt_of).find(|it| it.id == doubt.id) {
+        if let Some(shared) = vouching.filter_map(|it| self.topology.doubt_of(it.no)).find(|it| it.id == doubt.id) {
             return Correction::ByComparison { has_failed: shared.has_failed };
         }
 
         // Without a witness, each recurrence would add a copy of the table.
-        let needs_witness = doubt.cause.recurs();
+        let needs_witness = doubt.cause.recurs() || doubt.cause == DoubtCause::LostRepair;
         let is_busy = !self.merge.is_live(history.group) || !self.topology.is_open(history.no);
         if self.topology.is_plain_log(history.no) {
             Correction::Needless
@@ -186,33 +208,19 @@ impl Dispatcher {
             || needs_witness && self.possible_witnesses(history).next().is_none()
         {
             Correction::OnRequest
-        } else if is_busy || needs_witness && self.witness(history).is_none() {
+        } else if is_busy || needs_witness && self.witness(history).is_none() || self.may_repeat_repair(history) {
             Correction::Later
         } else {
             Correction::BySnapshot
         }
     }
 
-    /// The histories in the Doris table of `target` whose corrections may be uncommitted. No binlog has those rows.
-    pub(super) fn with_open_corrections(&self, target: TargetNo) -> Vec<TargetNo> {
-        let lane = self.delivery.lane(target);
-        let closed = self.delivery.filling().saturating_sub(1);
-        let open = self.corrected.iter().filter(|(no, epoch)| **epoch >= closed && self.delivery.lane(**no) == lane);
-        open.map(|(no, _)| *no).collect()
-    }
-
-    /// Lets an epoch commit without these corrections. The events must be applied first, since a restart would lose the rows.
-    pub(crate) fn give_up_corrections(&mut self, target: TargetNo) -> Vec<TableEvent> {
-        let mut events = Vec::new();
-        for no in self.with_open_corrections(target) {
-            self.corrected.remove(&no);
-            let Some(source) = self.target_by_number(no).map(|it| it.source) else { continue };
-            let Ok(table) = self.topology.source_of(no).cloned() else { continue };
-
-            let served = self.histories_of(source).map(|it| it.no).filter(|other| *other != no).collect();
-            events.push(TableEvent::HistoriesDoubted { table, served, cause: DoubtCause::Cascades });
+    /// Seals a history's corrections, and ties them to the loads of the witness in this epoch.
+    pub(crate) fn seal_corrections(&mut self, history: TargetIndex, witness: TargetNo) -> Result<(), RunError> {
+        if let Some(no) = self.target(history).map(|it| it.no) {
+            self.delivery.tie(no, witness);
         }
-        events
+        self.seal_load(history)
     }
 
     /// Appends the change that a repair has found in a source row of about `bytes`. `row` numbers the changes of a repair.
@@ -229,10 +237,6 @@ impl Dispatcher {
             (Some(_), None) => Op::Delete,
             (None, None) => return Ok(()),
         };
-
-        if let Some(no) = self.target(history).map(|it| it.no) {
-            self.corrected.insert(no, self.delivery.filling());
-        }
 
         let seq = self.outputs.next_seq()?;
         let at = self.cursor.at.position();

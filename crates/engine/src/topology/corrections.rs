@@ -19,7 +19,7 @@ impl Topology {
         targets.filter(|(_, it)| it.mode.is_history()).filter_map(|(no, _)| Some((no, self.doubt_of(no)?)))
     }
 
-    fn doubt_of(&self, no: TargetNo) -> Option<Doubt> {
+    pub(crate) fn doubt_of(&self, no: TargetNo) -> Option<Doubt> {
         self.target_notes(no).ok()?.comparison.doubt
     }
 
@@ -83,6 +83,13 @@ impl Topology {
         cause: DoubtCause,
     ) -> Result<(), RunError> {
         self.unaware_histories(name, served).into_iter().try_for_each(|no| self.doubt_target(no, cause))
+    }
+
+    pub(super) fn repair_lost(&mut self, history: TargetNo) -> Result<(), RunError> {
+        if self.destination(history).is_err() || self.is_plain_log(history) {
+            return Ok(());
+        }
+        self.doubt_target(history, DoubtCause::LostRepair)
     }
 
     /// Whether [`Self::history_reviewed`] would change anything.

@@ -525,6 +525,8 @@ pub(crate) enum TableEvent {
         cause: DoubtCause,
     },
     HistoryReviewed(TargetNo, Correction),
+    /// Doris may have only a history's corrections, or only the repair of its witness.
+    RepairLost(TargetNo),
     /// A statement is about to change this schema, which quarantined histories need in order to resume.
     SchemaEnds(Box<SchemaVersion>),
     /// A quarantined target is about to resume with its own schema. The table's other targets are committed at this one.

@@ -364,6 +364,7 @@ impl Topology {
             TableEvent::MirrorDiffers(target) => self.mirror_differs(target)?,
             TableEvent::HistoriesDoubted { table, served, cause } => self.doubt_histories(&table, &served, cause)?,
             TableEvent::HistoryReviewed(target, correction) => self.history_reviewed(target, correction)?,
+            TableEvent::RepairLost(history) => self.repair_lost(history)?,
             TableEvent::GapConfirmed { table, id } => self.confirm_gap(&table, id)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,

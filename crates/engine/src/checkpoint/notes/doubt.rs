@@ -63,6 +63,8 @@ pub(crate) enum DoubtCause {
     Statement,
     /// A history has rows that were written with another key, filter or expression.
     Settings,
+    /// Doris may have only a history's corrections, or only the repair of its witness.
+    LostRepair,
 }
 
 impl DoubtCause {
@@ -89,6 +91,7 @@ impl DoubtCause {
             Self::Upgrade | Self::ChangedRules => "an upgrade",
             Self::Statement => "a statement that changed rows without row events",
             Self::Settings => "a change of its settings",
+            Self::LostRepair => "a lost load of a repair",
         }
     }
 

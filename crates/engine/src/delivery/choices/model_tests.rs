@@ -194,6 +194,7 @@ impl World {
             next: offset(self.binlog.len()),
             targets: [MIRROR, HISTORY].into_iter().zip(self.positions).map(change).collect(),
             loads,
+            ties: Vec::new(),
             output_bytes: None,
             xa: XaChange::default(),
         });

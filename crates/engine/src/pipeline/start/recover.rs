@@ -6,8 +6,8 @@ use millstream_doris_sink::{AbortOutcome, DorisClient};
 
 use crate::checkpoint::PendingChanges;
 use crate::checkpoint::StoredState;
-use crate::delivery::{EpochRecord, LoadAction, LoadFate, LoadRecord, TargetNo, TargetState, fate};
-use crate::delivery::{in_order, plan_shared};
+use crate::delivery::{EpochRecord, LoadAction, LoadFate, LoadId, LoadRecord, TargetNo, TargetState, fate};
+use crate::delivery::{RecoveryPlan, in_order, plan_shared};
 use crate::error::RunError;
 use crate::failpoint::Hooks;
 use crate::name::QualifiedName;
@@ -18,6 +18,7 @@ use crate::sink;
 use crate::sink::doris::commit::atomic::{Group, Moved, make_positions};
 use crate::sink::doris::each_table::{StartStep, each_table};
 use crate::sink::doris::patience::Patience;
+use crate::topology::TableEvent;
 
 /// Finds the outcome of the last checkpoint's loads, commits those that it can, and returns each target's position.
 pub(crate) async fn recover(
@@ -29,9 +30,13 @@ pub(crate) async fn recover(
     let Resender { state, pending, client, owned, .. } = *resender;
     let included = state.targets.iter().filter(|t| t.quarantine.is_none());
     let mut targets: BTreeMap<TargetNo, TargetState> = included.map(|t| (t.target, t.state.clone())).collect();
-    let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };
+    let Some(last) = &state.record else { return Ok(targets) };
+    if last.committed {
+        doubt_broken_ties(last, |_| Some(true), executor)?;
+        return Ok(targets);
+    }
 
-    let record = &restricted(record, executor);
+    let record = &restricted(last, executor);
 
     // The loads of a dropped table cannot be checked, so its target is quarantined.
     let stored = BTreeMap::from_iter(state.targets.iter().map(|t| (t.target, t)));
@@ -103,6 +108,11 @@ pub(crate) async fn recover(
         });
         let again = finished.await?.contains(&false);
 
+        if !again {
+            let outcomes = outcomes(&restricted(record, executor), &fates, &plan);
+            doubt_broken_ties(last, |id| outcomes.get(&id).copied(), executor)?;
+        }
+
         let resumed = plan.targets.into_iter().filter(|t| stored.contains_key(&t.target));
         targets.extend(resumed.map(|t| (t.target, t.resume)));
         if !again {
@@ -110,6 +120,29 @@ pub(crate) async fn recover(
         }
     }
     Err(RunError::retryable("the last epoch could not be finished"))
+}
+
+/// Whether each load is visible after `plan` is carried out. Omits those for which that is unknown.
+fn outcomes(record: &EpochRecord, fates: &BTreeMap<u64, LoadFate>, plan: &RecoveryPlan) -> BTreeMap<LoadId, bool> {
+    let actions = plan.targets.iter().flat_map(|target| &target.actions);
+    let aborted = BTreeSet::from_iter(actions.filter(|(_, action)| *action == LoadAction::Abort).map(|(txn, _)| *txn));
+
+    let outcome = |load: &LoadRecord| match fates.get(&load.txn)? {
+        LoadFate::Done => Some((load.id, true)),
+        LoadFate::Commit => Some((load.id, !aborted.contains(&load.txn))),
+        LoadFate::Lost { maybe: false } => Some((load.id, false)),
+        LoadFate::Lost { maybe: true } | LoadFate::AskData => None,
+    };
+    record.loads.iter().filter_map(outcome).collect()
+}
+
+fn doubt_broken_ties(
+    record: &EpochRecord,
+    is_visible: impl Fn(LoadId) -> Option<bool>,
+    executor: &mut Executor,
+) -> Result<(), RunError> {
+    let mut broken = record.ties.iter().filter(|tie| !tie.holds(record.epoch, &record.loads, &is_visible));
+    broken.try_for_each(|tie| executor.apply(TableEvent::RepairLost(tie.history)))
 }
 
 /// Commits or aborts the transactions of one Doris table in order. Returns `false` if their states must be read again.

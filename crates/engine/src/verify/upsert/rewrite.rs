@@ -103,7 +103,7 @@ impl Rewrite {
             }
         }
         for history in &histories {
-            stream.dispatcher.seal_load(*history)?;
+            stream.dispatcher.seal_corrections(*history, self.subject.no)?;
         }
         let outputs = stream.dispatcher.outputs();
         let is_full = outputs.batch_bytes(target) >= outputs.load_limit(target);

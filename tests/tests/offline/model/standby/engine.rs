@@ -174,6 +174,7 @@ impl Engine {
             next: offset(self.state.place),
             targets: vec![TargetChange { target, previous: TargetState::default(), next: TargetState::default() }],
             loads: loads.clone(),
+            ties: Vec::new(),
             output_bytes: None,
             xa: XaChange::default(),
         });

@@ -214,6 +214,7 @@ impl Progress {
         let table = dispatcher.table(target.source).filter(|_| has_cascades);
         let oldest_cascade = table.and_then(|table| cascades.watermark_limit(&cascades.name(&table.schema)));
         let newest = marks.newest(&view.committed.of(target.no).passed, oldest_cascade);
+        let newest = newest.filter(|_| !dispatcher.delivery().is_behind_witness(target.no));
         self.current.advance(view.sink, target, newest, now);
         if self.hold.is_none() {
             self.complete.advance(view.sink, target, newest, now);

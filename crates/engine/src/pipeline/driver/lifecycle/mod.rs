@@ -81,21 +81,15 @@ impl Core<'_> {
         result
     }
 
-    /// Call this before an epoch may commit without the loads of a target.
-    pub(super) fn give_up_corrections(&mut self, no: TargetNo) -> Result<(), RunError> {
-        self.dispatcher.give_up_corrections(no).into_iter().try_for_each(|event| self.apply_one(event))
-    }
-
     fn apply_one(&mut self, event: TableEvent) -> Result<(), RunError> {
-        if let TableEvent::Failed(no, _) = &event {
-            self.give_up_corrections(*no)?;
-        }
-
         let repartitioned =
             if let TableEvent::PartitionsChanged(table, _) = &event { Some(table.clone()) } else { None };
         let actions = self.dispatcher.transition(event, unix_seconds(), &|no| self.reporter.as_of(no))?;
         for action in actions {
             self.perform(action)?;
+        }
+        for history in self.dispatcher.delivery_mut().take_untied() {
+            self.apply_one(TableEvent::RepairLost(history))?;
         }
         if let Some(table) = repartitioned.filter(|table| self.dispatcher.topology().has_incomplete_partitions(table)) {
             self.partitions.request(&table);

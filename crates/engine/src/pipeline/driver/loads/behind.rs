@@ -200,8 +200,6 @@ impl Driver<'_> {
     fn postpone_stuck_target(&mut self, no: TargetNo) -> Result<(), RunError> {
         let Some(index) = self.core.dispatcher.find_target(no) else { return Ok(()) };
 
-        self.core.give_up_corrections(no)?;
-
         // The target may already have been postponed while it was only slow.
         let is_postponed =
             self.core.dispatcher.postpone_loads(no).is_some() || self.core.dispatcher.delivery().is_late(no);

@@ -370,6 +370,7 @@ mod tests {
             next: TargetOffset::default(),
             targets: Vec::new(),
             loads: Vec::new(),
+            ties: Vec::new(),
             output_bytes: None,
             xa: XaChange::default(),
         });
