@@ -185,3 +185,30 @@ fn a_renamed_shard_keeps_the_rows_that_are_dropped_before_it_is_read_again() {
     kept.sort();
     assert_eq!(kept, ["t_4 1", "t_4 2", "t_5 1", "t_5 2", "t_6 1"]);
 }
+
+#[test]
+fn a_renamed_shard_is_saved_with_its_changes_whatever_precedes_its_drop() {
+    let cases = [
+        ("ALTER TABLE t_5 ADD w INT", "t_5", &["t_5 1 7", "t_5 2 8", "t_5 3 8"][..]),
+        ("TRUNCATE t_5", "t_5", &["t_5 3 8"]),
+        ("ALTER TABLE t_5 DROP PARTITION p", "t_5", &["t_5 1 7", "t_5 2 8", "t_5 3 8"]),
+        ("RENAME TABLE t_5 TO t_6", "t_6", &["t_6 1 7", "t_6 2 8", "t_6 3 8"]),
+        ("ALTER TABLE t_5 ADD w INT; RENAME TABLE t_5 TO t_6", "t_6", &["t_6 1 7", "t_6 2 8", "t_6 3 8"]),
+    ];
+    for (statement, name, saved) in cases {
+        let Some(mut rig) = upserts("") else { return };
+        rig.shard = "{table}".to_owned();
+        rig.create_tables(&["t_1", "t_2"]);
+        rig.source_sql(&format!("ALTER TABLE t_1 {PARTITIONS}"));
+        rig.run_well();
+
+        rig.source_sql(&format!(
+            "RENAME TABLE t_1 TO t_5; UPDATE t_5 SET n = 7; {statement};
+             INSERT INTO {name} (id) VALUES (3); UPDATE {name} SET n = 8 WHERE id > 1; DROP TABLE {name}"
+        ));
+        rig.run_well();
+        assert_eq!(rig.query("SELECT _ms_shard, id FROM up_$db.t"), ["t_2 1", "t_2 2"], "{statement}");
+        assert_eq!(rig.query("SELECT _ms_shard, id, n FROM up_$db.t_ms_dropped"), saved, "{statement}");
+        assert_eq!(dated(&rig, "t", "id"), [""; 0], "{statement}");
+    }
+}

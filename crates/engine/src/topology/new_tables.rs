@@ -10,7 +10,7 @@
 //! | A renamed table waits until its former targets have reached the statement, unless they have stopped | it lacks their last changes, or waits indefinitely |
 //! | So does the copy of a parked table's definition | the second swap of a backlog leaves a gap in the history |
 //! | A record is given up if the table has rows or a definition that the binlog does not tell | rows are missing |
-//! | A renamed shard catches up with its rows and its `DROP`; any other statement gives its record up | if it is dropped early, its kept rows lack changes |
+//! | A renamed shard catches up before its snapshot | if it is dropped early, its kept rows lack changes |
 //! | A table that has no history and was dropped within a day is skipped, if another one has its name | a backlog of scratch tables takes hours |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,17 +112,7 @@ impl Topology {
 
     /// Whether a statement about this name concerns a new table, which applies it when it catches up.
     pub(crate) fn is_of_new_table(&self, name: &QualifiedName, txn: &TxnId) -> bool {
-        self.named_before(name, txn).any(|table| table.rows != EarlierRows::OfShard)
-    }
-
-    /// The same for a renamed shard. Of the statements that the main cursor passes, it applies only its DROP.
-    pub(crate) fn is_of_renamed_shard(&self, name: &QualifiedName, txn: &TxnId) -> bool {
-        self.named_before(name, txn).any(|table| table.rows == EarlierRows::OfShard)
-    }
-
-    fn named_before(&self, name: &QualifiedName, txn: &TxnId) -> impl Iterator<Item = &NewTable> {
-        let tables = self.new_tables.of(name).map(|(_, table)| table);
-        tables.filter(move |table| table.txn != *txn && !table.at.contains(txn))
+        self.new_tables.of(name).any(|(_, table)| table.txn != *txn && !table.at.contains(txn))
     }
 
     /// The positions from which the new tables will catch up.
@@ -188,7 +178,6 @@ impl Topology {
         statement: &NamingStatement,
     ) {
         let is_shadow = self.is_shadow(name);
-        let is_renamed_shard = self.present_new_table(name).is_some_and(|it| it.rows == EarlierRows::OfShard);
         let new = |definition, rows| NewTable {
             is_shadow,
             name: name.clone(),
@@ -215,11 +204,7 @@ impl Topology {
                 self.add_new_table(NewTable { doubt, partitions, ..new(definition.clone(), EarlierRows::None) });
             }
             NameChange::RenamedFrom { .. } if is_shadow => {}
-            NameChange::RenamedFrom { from, definition } if self.is_routed_to_merged_table(name) => {
-                if from.is_some() {
-                    self.add_new_table(new(definition.clone(), EarlierRows::OfShard));
-                }
-            }
+            NameChange::RenamedFrom { from: None, .. } if self.is_routed_to_merged_table(name) => {}
             NameChange::RenamedFrom { from, definition } => {
                 let rows = from.clone().map_or(EarlierRows::InSource, EarlierRows::Awaited);
                 self.add_new_table(new(definition.clone(), rows));
@@ -235,9 +220,6 @@ impl Topology {
                     ..Departed::default()
                 };
                 self.end_new_table(name, end);
-            }
-            NameChange::Altered(_) | NameChange::Repartitioned(..) | NameChange::Truncated if is_renamed_shard => {
-                self.give_up_present(name);
             }
             NameChange::Altered(alter) => self.change_present(name, |table| {
                 if !table.is_blank() {
@@ -327,10 +309,12 @@ impl Topology {
 
     fn end_new_table(&mut self, name: &QualifiedName, end: Departed) {
         let Some((id, table)) = self.present(name) else { return };
-        let needs_no_rows = end.is_dropped && table.rows != EarlierRows::OfShard || table.rows == EarlierRows::InSource;
+        let is_heir = matches!(table.rows, EarlierRows::OfShard | EarlierRows::Awaited(_))
+            && self.is_routed_to_merged_table(name);
+        let needs_no_rows = end.is_dropped && !is_heir || table.rows == EarlierRows::InSource;
         let has_nothing_new = !table.has_changes && needs_no_rows;
         let is_cancelled = table.is_shadow && (end.is_dropped || !table.has_changes);
-        let is_renamed_shard = !end.is_dropped && self.is_routed_to_merged_table(name);
+        let is_renamed_shard = !end.is_dropped && !is_heir && self.is_routed_to_merged_table(name);
 
         let ended = NewTable { end: Some(end), ..table.clone() };
         self.replace_new_table(name, id, (!has_nothing_new && !is_cancelled && !is_renamed_shard).then_some(ended));
@@ -443,7 +427,12 @@ impl Topology {
         }
 
         let definition = Some(FirstDefinition::Copied(definition).into());
-        let table = NewTable { definition, rows: EarlierRows::InDoris(former), ..table.clone() };
+        let table = if self.is_routed_to_merged_table(to) {
+            let partitions = former.notes.partitions.map(|it| *it).unwrap_or_default();
+            NewTable { definition, partitions, rows: EarlierRows::OfShard, ..table.clone() }
+        } else {
+            NewTable { definition, rows: EarlierRows::InDoris(former), ..table.clone() }
+        };
         self.replace_new_table(to, id, Some(table));
         self.store_new_tables();
     }

@@ -30,17 +30,13 @@ impl Dispatcher {
             _ => return Vec::new(),
         };
 
-        let is_dropped_later = |name| {
-            matches!(statement, Statement::Drop(_) | Statement::DropDatabase(_))
-                && self.open_transaction().is_some_and(|txn| self.topology.is_of_renamed_shard(name, &txn))
-        };
         let mut tables: Vec<ChangedTable> = Vec::new();
         for (name, gone) in names {
             let Some(name) = name else { continue };
             match tables.iter_mut().find(|table| table.name == *name) {
                 Some(table) => table.gone = gone,
                 // The table applies the statement when it has resumed or caught up.
-                None if self.is_behind_with_history(name) || is_dropped_later(name) => {}
+                None if self.is_behind_with_history(name) => {}
                 None if gone && self.topology.is_idle(name) && !self.concerns_new_table(name) => {
                     tables.push(ChangedTable { gone, ..ChangedTable::new(name.clone(), text, follow.clone()) });
                 }
