@@ -36,18 +36,46 @@ fn parked_shard_ends_under_its_last_name() {
 }
 
 #[test]
-fn unread_changes_of_a_dropped_shard_must_be_accepted() {
+fn a_parked_shard_is_saved_with_the_changes_under_its_later_names() {
     let Some(rig) = with_shard() else { return };
     alter_twice(&rig, "t_1");
-    rig.source_sql("RENAME TABLE t_1 TO t_2; UPDATE t_2 SET n = 7; DROP TABLE t_2");
+    rig.source_sql("RENAME TABLE t_1 TO t_2; UPDATE t_2 SET n = 7; RENAME TABLE t_2 TO t_3");
+    rig.source_sql("UPDATE t_3 SET n = n + 1; DROP TABLE t_3");
     assert_b_continues(&rig);
     end_jobs(&rig);
-    let advice = rig.advice("t_2", "resync");
-    rig.expect("status --exit-code", 3, "were not read");
-    rig.follow(&advice, "resync");
     rig.catch_up(&[]);
     assert_eq!(rig.row_count(&rig.up, "t"), 0);
-    assert_eq!(rig.query("SELECT _ms_shard FROM up_$db.t_ms_dropped"), ["t_2"; 4]);
+    assert_eq!(rig.query("SELECT _ms_shard, n FROM up_$db.t_ms_dropped"), ["t_3 8"; 4]);
+}
+
+#[test]
+fn a_parked_shard_keeps_a_partition_that_is_dropped_under_its_new_name() {
+    for needs_full_scan in [false, true] {
+        let Some(mut rig) = on_mariadb() else { return };
+        (rig.appends, rig.shard) = (false, "{table}".into());
+        let key = if needs_full_scan { "id, k(3)" } else { "id" };
+        rig.source_sql(&format!(
+            "GRANT LOCK TABLES ON $db.* TO repl;
+             CREATE TABLE t_1 (id INT, n INT, v LONGTEXT, k VARCHAR(9) DEFAULT '', PRIMARY KEY ({key}))
+                PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (0), PARTITION q VALUES LESS THAN MAXVALUE);
+             INSERT INTO t_1 (id, n) VALUES (-1, 0), (1, 0), (2, 0)"
+        ));
+        rig.go_live();
+
+        alter_twice(&rig, "t_1");
+        rig.source_sql("RENAME TABLE t_1 TO t_2; ALTER TABLE t_2 DROP PARTITION p");
+        assert_b_continues(&rig);
+        end_jobs(&rig);
+        rig.catch_up(&[]);
+        assert_eq!(rig.query("SELECT id FROM up_$db.t"), rig.sorted_source("SELECT id FROM t_2"), "{key}");
+
+        let saved = if needs_full_scan {
+            format!("{} WHERE id < 0", rig.old_tables(&rig.up, "t").concat())
+        } else {
+            "t_ms_dropped".to_owned()
+        };
+        assert_eq!(rig.query(&format!("SELECT _ms_shard, id FROM up_$db.{saved}")), ["t_2 -1"], "{key}");
+    }
 }
 
 /// Parks `a` with four rows, and then gives it changes that cannot be decoded.
@@ -131,13 +159,13 @@ fn kills_during_the_replacement_do_not_hide_the_unread_changes() {
 }
 
 #[test]
-fn unread_changes_of_a_dropped_shard_do_not_stop_a_new_one() {
+fn a_parked_shard_that_is_renamed_and_dropped_does_not_stop_a_new_one() {
     let Some(rig) = with_shard() else { return };
     alter_twice(&rig, "t_1");
     rig.source_sql("RENAME TABLE t_1 TO t_2; UPDATE t_2 SET n = 7; DROP TABLE t_2");
     assert_b_continues(&rig);
     end_jobs(&rig);
-    rig.logs("were not read");
+    rig.catch_up(&[]);
     rig.create_tables(&["t_2"]);
     rig.catch_up(&[]);
     assert_eq!((shards(&rig), rig.row_count(&rig.up, "t")), (vec!["t_2".to_owned()], 2));

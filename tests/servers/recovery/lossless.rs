@@ -212,3 +212,34 @@ fn a_renamed_shard_is_saved_with_its_changes_whatever_precedes_its_drop() {
         assert_eq!(dated(&rig, "t", "id"), [""; 0], "{statement}");
     }
 }
+
+#[test]
+fn a_renamed_shard_that_cannot_catch_up_loses_no_row() {
+    let cases: [(&str, &[&str], &[&str]); 5] = [
+        ("DROP TABLE t_5", &[], &["1", "2"]),
+        ("RENAME TABLE t_5 TO t_6", &["t_6 1", "t_6 2"], &[]),
+        ("ALTER TABLE t_5 ADD w INT, RENAME TO t_6", &["t_6 1", "t_6 2"], &[]),
+        ("RENAME TABLE t_5 TO t_6; DROP TABLE t_6", &[], &["1", "2"]),
+        // The scan replaces all rows, so a dated table gets them first.
+        ("ALTER TABLE t_5 DROP PARTITION p", &["t_5 2"], &["1", "2"]),
+    ];
+    for (statements, live, saved) in cases {
+        let Some(mut rig) = upserts("") else { return };
+        rig.shard = "{table}".to_owned();
+        // A prefix key needs a full table scan.
+        rig.source_sql(&format!(
+            "CREATE TABLE t_1 (id INT, v TEXT, PRIMARY KEY (id, v(3))) {PARTITIONS};
+             INSERT INTO t_1 VALUES (1, ''), (2, ''); GRANT LOCK TABLES ON $db.* TO repl"
+        ));
+        rig.run_well();
+
+        rig.source_sql(&format!("RENAME TABLE t_1 TO t_5; {statements}"));
+        rig.run_well();
+        let mut kept = dated(&rig, "t", "id");
+        if rig.sim().tables(&rig.up).contains(&"t_ms_dropped".to_owned()) {
+            kept.extend(rig.query("SELECT id FROM up_$db.t_ms_dropped"));
+        }
+        assert_eq!(rig.query("SELECT _ms_shard, id FROM up_$db.t"), live, "{statements}");
+        assert_eq!(kept, saved, "{statements}");
+    }
+}

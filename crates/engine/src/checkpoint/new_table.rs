@@ -35,6 +35,9 @@ pub(crate) struct NewTable {
     pub(crate) ancestry: Ancestry,
     /// Whether it has changes after `at`.
     pub(crate) has_changes: bool,
+    /// Whether one of these has dropped or truncated a partition.
+    #[serde(default)]
+    pub(crate) has_lost_partition: bool,
     /// Whether a later statement has changed its definition, so that the catalog shows another one.
     pub(crate) is_altered: bool,
     /// Whether its targets may lack rows that the binlog does not have, and why.

@@ -109,8 +109,9 @@ impl Dispatcher {
                         self.topology.is_idle(name)
                             || self.table_index(name).is_some_and(|table| !self.reads(table) || !self.has_passed(table))
                     };
-                    let idle =
-                        name.filter(|name| alter.loses_partition() && misses(name) && !self.concerns_new_table(name));
+                    // A renamed shard may turn out to be unable to catch up.
+                    let may_catch_up = |name| self.concerns_new_table(name) && !self.topology.is_heir(name);
+                    let idle = name.filter(|name| alter.loses_partition() && misses(name) && !may_catch_up(name));
                     self.events.extend(idle.cloned().map(TableEvent::PartitionDropped));
                 }
             },

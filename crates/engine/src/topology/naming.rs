@@ -46,6 +46,8 @@ pub(crate) enum NameChange {
     /// Its partitions change, or the names of its columns.
     Repartitioned(Option<PartitionChange>, Vec<(String, String)>),
     Truncated,
+    /// One of its partitions was dropped or truncated.
+    LostPartition,
     /// It gets rows that no row event shows.
     Filled,
     /// Its database may have another default collation now.

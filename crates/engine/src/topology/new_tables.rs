@@ -19,6 +19,7 @@ use super::{NameChange, NamingStatement, SourceTable, Topology};
 use crate::checkpoint::new_table::{Definition, EarlierRows, FirstDefinition, FormerTable, NewTable};
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DoubtCause, GapCause, StoredTable, TableWrite};
+use crate::config::Drops;
 use crate::delivery::{SourceOffset, TxnId};
 use crate::error::RunError;
 use crate::name::QualifiedName;
@@ -115,6 +116,19 @@ impl Topology {
         self.new_tables.of(name).any(|(_, table)| table.txn != *txn && !table.at.contains(txn))
     }
 
+    /// Whether this name has the rows of a renamed shard, and is not captured yet.
+    pub(crate) fn is_heir(&self, name: &QualifiedName) -> bool {
+        self.sources.get(name).and_then(|source| source.renewal.as_ref()).is_some_and(|renewal| renewal.is_heir())
+    }
+
+    /// Whether a shard that has reached its rename will get the later changes and statements under its `new` name.
+    pub(crate) fn will_heir_catch_up(&self, name: &QualifiedName, new: &QualifiedName) -> bool {
+        self.next_new_table(new).is_some_and(|(_, table)| table.rows == EarlierRows::OfShard)
+            && self.sources.get(name).is_some_and(|source| !source.is_scanned())
+            && self.schema_policy(new).drops != Drops::Follow
+            && !self.upserts_of(name).is_empty()
+    }
+
     /// The positions from which the new tables will catch up.
     pub(crate) fn new_table_positions(&self) -> impl Iterator<Item = &SourceOffset> {
         self.new_tables.by_name.values().flat_map(BTreeMap::values).map(|table| &table.at)
@@ -189,6 +203,7 @@ impl Topology {
             rows,
             ancestry: ancestry.clone(),
             has_changes: statement.has_rows,
+            has_lost_partition: false,
             is_altered: false,
             doubt: None,
             end: None,
@@ -251,6 +266,10 @@ impl Topology {
                 }
             }),
             NameChange::Truncated => self.change_present(name, |table| table.has_changes = true),
+            NameChange::LostPartition => self.change_present(name, |table| {
+                table.has_changes = true;
+                table.has_lost_partition = true;
+            }),
             NameChange::Filled => self.give_up_present(name),
             NameChange::CollationLost => {
                 for (id, mut table) in self.cloned_new_tables(name) {
@@ -360,8 +379,13 @@ impl Topology {
         }
 
         let partitions = Partitions::default;
-        let described =
-            |it: &NewTable| NewTable { has_changes: false, doubt: None, partitions: partitions(), ..it.clone() };
+        let described = |it: &NewTable| NewTable {
+            has_changes: false,
+            has_lost_partition: false,
+            doubt: None,
+            partitions: partitions(),
+            ..it.clone()
+        };
         let is_outdated = is_next && before.as_ref().map(described) != table.as_ref().map(described);
         if is_outdated && self.sources.get(name).is_some_and(|source| !source.is_captured()) {
             self.describe(name);
@@ -395,13 +419,17 @@ impl Topology {
 
         let renewal = self.sources.get(name).and_then(|source| source.renewal.clone());
         if let Some(mut renewal) = renewal
-            && table.has_changes
             && !table.is_in_catalog()
         {
-            for target in renewal.detached.iter().filter(|target| target.mode.is_history()) {
+            for target in renewal.detached.iter().filter(|target| table.has_changes && target.mode.is_history()) {
                 if !self.has_stand_in(name, &target.sink) {
                     renewal.notes.target_mut(&target.sink).add_gap(GapCause::Unread, self.sequence);
                 }
+            }
+
+            // The main cursor has left this statement to the catch-up.
+            if let Some(end) = table.end.clone().filter(|_| renewal.is_heir()) {
+                renewal.notes.departed.get_or_insert_with(|| Box::new(end));
             }
             self.renewal_changed(renewal);
         }

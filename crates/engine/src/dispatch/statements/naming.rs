@@ -64,7 +64,7 @@ impl Dispatcher {
             Statement::Alter(alter) if !alter.adds_no_rows() => {
                 [&alter.table].into_iter().chain(alter.others()).map(|it| (name(it), NameChange::Filled)).collect()
             }
-            Statement::Alter(alter) if alter.loses_partition() => vec![(name(&alter.table), NameChange::Truncated)],
+            Statement::Alter(alter) if alter.loses_partition() => vec![(name(&alter.table), NameChange::LostPartition)],
             Statement::Alter(alter) => {
                 alterations(alter, c).into_iter().map(|change| (name(&alter.table), change)).collect()
             }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use super::Core;
 use crate::checkpoint::parking::Departed;
-use crate::checkpoint::{DetachedTable, GapCause, TableNotes, Trigger};
+use crate::checkpoint::{DetachedTable, GapCause, Marker, TableNotes, Trigger};
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::notice::{Notice, NoticeKind};
 use crate::pipeline::tables::add_table::TablePreparer;
 use crate::pipeline::tables::departures::{Departure, Fate};
 use crate::sink::batch::attached_target::AttachedTarget;
+use crate::sink::mapping::shaper::now;
 use crate::topology::{AllCommitted, SourceTable, TableEvent};
 
 impl Core<'_> {
@@ -46,7 +47,8 @@ impl Core<'_> {
         let TablePreparer { config, case, .. } = &*preparer;
         let sequence = self.dispatcher.outputs_mut().next_seq()?;
         let dispatcher = &self.dispatcher;
-        let departed = dispatcher.topology().departure(name).unwrap_or(seen).clone();
+        let is_continued = seen.name.as_ref().is_some_and(|new| dispatcher.topology().will_heir_catch_up(name, new));
+        let departed = dispatcher.topology().departure(name).filter(|_| !is_continued).unwrap_or(seen).clone();
         let renamed = departed.name.as_ref().filter(|new| *new != name && dispatcher.wants(&new.database, &new.table));
         let is_dropped = departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
         let fate = match (is_dropped, gone) {
@@ -71,9 +73,14 @@ impl Core<'_> {
             // The heir gets all rows, also those of a dropped partition that had not left yet.
             let notes = self.dispatcher.topology().source(name).ok().map(SourceTable::current_or_detached_notes);
             renewal.notes.awaits_choice |= notes.is_some_and(|notes| notes.awaits_choice);
+
+            // A parked shard may also have lost one under its new name.
+            let new_table = self.dispatcher.topology().next_new_table(&renewal.name);
+            let later = new_table.filter(|(_, it)| it.has_lost_partition).map(|_| Marker { sequence, time: now() });
             for table in &tables {
-                if let Some(dropped) = notes.and_then(|notes| notes.target(table).dropped.as_ref()) {
-                    renewal.notes.miss_drop(table, &dropped.marker);
+                let earlier = notes.and_then(|notes| Some(&notes.target(table).dropped.as_ref()?.marker));
+                if let Some(marker) = earlier.or(later.as_ref()) {
+                    renewal.notes.miss_drop(table, marker);
                 }
             }
             self.apply(TableEvent::Inherits(Box::new(renewal), tables))?;
