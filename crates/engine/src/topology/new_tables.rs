@@ -428,7 +428,9 @@ impl Topology {
             }
 
             // The main cursor has left this statement to the catch-up.
-            if let Some(end) = table.end.clone().filter(|_| renewal.is_heir()) {
+            if let Some(end) = table.end.clone()
+                && renewal.is_heir()
+            {
                 renewal.notes.departed.get_or_insert_with(|| Box::new(end));
             }
             self.renewal_changed(renewal);

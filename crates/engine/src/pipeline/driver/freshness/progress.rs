@@ -213,8 +213,11 @@ impl Progress {
         let has_cascades = cascades.has_suspects() && self.activity() != Activity::Filling;
         let table = dispatcher.table(target.source).filter(|_| has_cascades);
         let oldest_cascade = table.and_then(|table| cascades.watermark_limit(&cascades.name(&table.schema)));
-        let newest = marks.newest(&view.committed.of(target.no).passed, oldest_cascade);
-        let newest = newest.filter(|_| !dispatcher.delivery().is_behind_witness(target.no));
+        let newest = if dispatcher.delivery().is_behind_witness(target.no) {
+            None
+        } else {
+            marks.newest(&view.committed.of(target.no).passed, oldest_cascade)
+        };
         self.current.advance(view.sink, target, newest, now);
         if self.hold.is_none() {
             self.complete.advance(view.sink, target, newest, now);

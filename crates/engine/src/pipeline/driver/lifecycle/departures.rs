@@ -48,7 +48,7 @@ impl Core<'_> {
         let sequence = self.dispatcher.outputs_mut().next_seq()?;
         let dispatcher = &self.dispatcher;
         let is_continued = seen.name.as_ref().is_some_and(|new| dispatcher.topology().will_heir_catch_up(name, new));
-        let departed = dispatcher.topology().departure(name).filter(|_| !is_continued).unwrap_or(seen).clone();
+        let departed = if is_continued { seen } else { dispatcher.topology().departure(name).unwrap_or(seen) }.clone();
         let renamed = departed.name.as_ref().filter(|new| *new != name && dispatcher.wants(&new.database, &new.table));
         let is_dropped = departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
         let fate = match (is_dropped, gone) {
