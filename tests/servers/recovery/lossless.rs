@@ -243,3 +243,31 @@ fn a_renamed_shard_that_cannot_catch_up_loses_no_row() {
         assert_eq!(kept, saved, "{statements}");
     }
 }
+
+#[test]
+fn the_unread_changes_of_a_renamed_shard_are_reported_at_its_drop() {
+    let cases = [
+        "DELETE FROM t_5 WHERE id = 1; DROP TABLE t_5",
+        "DELETE FROM t_5 WHERE id = 1; RENAME TABLE t_5 TO t_6; DROP TABLE t_6",
+        "RENAME TABLE t_5 TO t_6; DELETE FROM t_6 WHERE id = 1; DROP TABLE t_6",
+        "ALTER TABLE t_5 ADD w INT, RENAME TO t_6; DELETE FROM t_6 WHERE id = 1; DROP TABLE t_6",
+    ];
+    for statements in cases {
+        let Some(mut rig) = upserts("") else { return };
+        rig.shard = "{table}".to_owned();
+        rig.source_sql(
+            "CREATE TABLE t_1 (id INT, v TEXT, PRIMARY KEY (id, v(3))); CREATE TABLE a (id INT PRIMARY KEY);
+             INSERT INTO t_1 VALUES (1, ''), (2, ''); GRANT LOCK TABLES ON $db.* TO repl",
+        );
+        rig.run_well();
+
+        rig.source_sql(&format!("RENAME TABLE t_1 TO t_5; {statements}"));
+        rig.launch();
+        rig.catch_up(&["a"]);
+        rig.until(statements, || rig.status_text().contains("were not read"));
+        rig.follow(&rig.expect("status --exit-code", 3, "were not read"), "resync");
+
+        rig.until("the move", || rig.row_count(&rig.up, "t") == 0);
+        assert_eq!(rig.query("SELECT id FROM up_$db.t_ms_dropped"), ["1", "2"], "{statements}");
+    }
+}

@@ -225,6 +225,21 @@ fn a_table_without_a_key_is_corrected_after_a_doubt() {
 }
 
 #[test]
+fn the_marker_of_another_history_does_not_prevent_a_correction() {
+    let Some(mut rig) = on(Flavor::Mariadb1011, DAYS) else { return };
+    rig.upserts = false;
+    rig.routes = "[[route]]\nmatch = '$db.t'\nto = 'log_$db.some'\nmode = 'append'\nfilter = 'id = 1'\n".to_owned();
+    rig.run_well();
+    rig.routes = rig.routes.replace("id = 1", "id = 2");
+    rig.run_well();
+    assert_eq!(rig.history("some"), "r1 t r2");
+
+    rig.source_sql("ALTER TABLE t ADD w INT DEFAULT (id + 1)");
+    rig.run_well();
+    assert_eq!(rig.current_rows("t", &["id", "w"]), ["1 2", "2 3"]);
+}
+
+#[test]
 fn a_cascade_arrives_although_its_foreign_key_is_dropped_next() {
     for has_upsert in [true, false] {
         let Some(mut rig) = on(Flavor::Mariadb1011, FAMILY) else { return };

@@ -11,4 +11,5 @@ mod mirrors;
 mod one_table;
 mod rejected_loads;
 mod releases;
+mod scanned_histories;
 mod stand_ins;

@@ -98,6 +98,8 @@ pub(crate) enum Step {
     Layout,
     /// Adds a row to an append target, recording that its source table was truncated or replaced.
     Mark(Marker),
+    /// Adds that row before the rows of a full table scan, unless it would directly follow another one.
+    MarkScan(Marker),
     /// Disposes of the rows of dropped partitions as `drops` says. Without a condition, these are all rows.
     Move {
         marker: Marker,
@@ -173,7 +175,7 @@ impl Step {
     /// The sequence number of the rows that this step appends to a history. No load accounts for them.
     pub(crate) const fn appended_sequence(&self) -> Option<i64> {
         match self {
-            Self::Mark(marker) | Self::AppendDeletes { marker, .. } => Some(marker.sequence),
+            Self::Mark(marker) | Self::MarkScan(marker) | Self::AppendDeletes { marker, .. } => Some(marker.sequence),
             _ => None,
         }
     }
@@ -230,6 +232,7 @@ impl Step {
             | Self::Rewrite { .. }
             | Self::Layout
             | Self::Mark(_)
+            | Self::MarkScan(_)
             | Self::Move { .. }
             | Self::Save(_)
             | Self::SaveRest(_)

@@ -30,6 +30,9 @@ pub(crate) fn era_of(number: i64) -> u32 {
     u32::try_from(number.saturating_add(HALF) >> SEQUENCE_BITS).unwrap_or(0)
 }
 
+/// A block of sequence numbers has this many bits. A full table scan can reserve one, and use it out of turn.
+pub(crate) const BLOCK_BITS: u32 = 34;
+
 /// An ownership mark that identifies one start. It is stored in Doris as a column name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(clippy::exhaustive_structs, reason = "made by starts")]

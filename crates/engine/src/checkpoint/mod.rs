@@ -54,8 +54,8 @@ pub(crate) use eras::MAX_ERA;
 pub use error::{MEND, StoreError};
 #[cfg(test)]
 pub(crate) use fencing::SEQUENCE_BITS;
+pub(crate) use fencing::{BLOCK_BITS, Reach, era_of, first_number};
 pub use fencing::{Eras, Mark, Standing};
-pub(crate) use fencing::{Reach, era_of, first_number};
 pub use file::FileBackend;
 pub(crate) use leftover::{Leftover, Overlap, Rescue};
 pub use memory::MemoryBackend;

@@ -8,6 +8,7 @@ use millstream_wire::Row;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::merge::GroupId;
+use crate::reason::StopReason;
 use crate::sink::batch::batcher::SnapshotRows;
 use crate::sink::index::TargetIndex;
 use crate::snapshot::values::{Mismatch, decode};
@@ -87,7 +88,7 @@ impl Dispatcher {
             let count = u32::try_from(rows.len()).unwrap_or(u32::MAX);
             let sizes = rows.iter().map(|row| row.packet().len()).collect();
             let part = Arc::new(Part { schema: Arc::clone(&schema), scanned_before, rows, sizes });
-            let first_seq = self.outputs.next_scan_seqs(count)?;
+            let Some(first_seq) = self.number_scan_rows(id, count)? else { return Ok(()) };
             scanned_before = scanned_before.saturating_add(count.into());
 
             for (target, part) in targets.iter().zip(core::iter::repeat_n(part, targets.len())) {
@@ -99,6 +100,20 @@ impl Dispatcher {
             }
         }
         Ok(())
+    }
+
+    /// Returns the first of `count` numbers. If there are not enough, the table fails.
+    fn number_scan_rows(&mut self, id: GroupId, count: u32) -> Result<Option<i64>, RunError> {
+        if !self.merge.keeps_emitting(id) {
+            return self.outputs.next_scan_seqs(count).map(Some);
+        }
+
+        let first = self.scan_blocks.take(id, count);
+        if let (None, Some(&table)) = (first, self.table_of.get(&id)) {
+            let text = "a full table scan for a history can have at most 17 billion rows. Add a primary key";
+            self.fail_table(table, StopReason::TableRefused, text);
+        }
+        Ok(first)
     }
 
     /// The size of the rows that a target can get at once. A limit that Doris has shown must be kept exactly.
@@ -129,6 +144,7 @@ impl Dispatcher {
 
             self.merge.finish_whole(id);
             self.full_scans.remove(&id);
+            self.scan_blocks.forget(id);
             self.note_progress(id);
             self.became_live(id);
             any = true;
@@ -149,6 +165,7 @@ impl Dispatcher {
         let is_logged = |id: &GroupId| self.prepared_for(*id, self.merge.seen_whole(*id)).is_none();
         let is_whole = |id: &GroupId| self.group(*id).is_some_and(|(_, _, group)| self.may_fill(group));
 
-        self.merge.whole_due().find(|id| is_whole(id) && is_logged(id) && self.targets_of(*id).iter().all(may_follow))
+        let mut due = self.merge.whole_due().filter(|id| self.may_emit_scan_rows(*id));
+        due.find(|id| is_whole(id) && is_logged(id) && self.targets_of(*id).iter().all(may_follow))
     }
 }

@@ -149,6 +149,7 @@ impl Dispatcher {
         self.on_cursor(CursorId::Main, |this| this.cursor.xa.tracker.forget(id));
         self.table_of.remove(&id);
         self.full_scans.remove(&id);
+        self.scan_blocks.forget(id);
         self.progressed.insert(source);
         Some(id)
     }

@@ -21,6 +21,7 @@ mod witness;
 mod missed;
 mod rollback;
 mod rows;
+pub(crate) mod scan_blocks;
 mod statements;
 mod tables;
 #[cfg(test)]
@@ -228,6 +229,7 @@ pub(crate) struct Dispatcher {
     next_group: GroupId,
     /// Groups that are not live and use a full table scan.
     full_scans: BTreeSet<GroupId>,
+    scan_blocks: scan_blocks::ScanBlocks,
     /// Tables whose snapshot has started, emitted rows or finished since the last call of `take_progressed`.
     progressed: BTreeSet<TableIndex>,
     /// Whether the targets whose position is ahead of the stream are already marked for inclusion in this epoch's
@@ -296,6 +298,7 @@ impl Dispatcher {
             next_group: GroupId(0),
             table_of: FxHashMap::default(),
             full_scans: BTreeSet::new(),
+            scan_blocks: scan_blocks::ScanBlocks::default(),
             progressed: BTreeSet::new(),
             ahead_are_dirty: false,
             merge,

@@ -10,12 +10,13 @@ use millstream_binlog::internal::SharedRow;
 use millstream_binlog::{ColumnValue, Row, RowChange, TableSchema};
 use millstream_doris_sink::{Op, RowMeta};
 
-use crate::delivery::{PartialTxn, TargetOffset};
+use crate::delivery::{Delivery, PartialTxn, TargetOffset};
 use crate::dispatch::cursor::Cursor;
+use crate::dispatch::history::HistoryTracker;
 use crate::dispatch::{BufferedRow, Dispatcher, Group, Mapped};
 use crate::error::RunError;
 use crate::key::{KeyCodec, KeyError, WeighedPart};
-use crate::merge::{ChangeKind, DeferPolicy, Verdict};
+use crate::merge::{ChangeKind, DeferPolicy, GroupId, Merge, Verdict};
 use crate::name::QualifiedName;
 use crate::reason::StopReason;
 use crate::schema::hidden::with_row_id;
@@ -36,6 +37,20 @@ pub(super) fn partial_row_message(schema: &TableSchema, what: &str) -> String {
         "{name}: {what}; set binlog_row_image = FULL for every session, then run `millstream resync -c FILE {}`",
         argument(&name)
     )
+}
+
+/// Seals a batch that has no change of the open transaction.
+fn seal_before_transaction(
+    merge: &Merge<BufferedRow>,
+    outputs: &mut Batcher,
+    delivery: &mut Delivery,
+    history: &mut HistoryTracker,
+    group: GroupId,
+    target: TargetIndex,
+) -> Result<(), RunError> {
+    let at = TargetOffset::boundary(merge.processed().clone());
+    history.note(&at);
+    outputs.seal_load(target, delivery, merge.place(group, at), merge.durable_ranges(group))
 }
 
 #[cold]
@@ -401,7 +416,7 @@ impl Dispatcher {
         before: Option<I>,
         after: Option<I>,
     ) -> Result<(), RunError> {
-        let Self { tables, merge, outputs, delivery, report, key, tap, history, .. } = self;
+        let Self { tables, merge, outputs, delivery, report, key, tap, history, scan_blocks, .. } = self;
         let Cursor { ordinals, interrupted, transaction, at, weights, .. } = &mut self.cursor;
         let at = at.position();
 
@@ -454,6 +469,20 @@ impl Dispatcher {
                 }
             };
 
+            if whole == Some(Verdict::Emit) && merge.keeps_emitting(group.id) {
+                let is_held = |target: &TargetIndex| outputs.target(*target).is_some_and(|t| t.gate.holds_loads());
+                let lacks_block = !scan_blocks.has(group.id);
+                if merge.is_seen_whole(group.id, at) || lacks_block && group.targets.iter().any(is_held) {
+                    scan_blocks.spoil(group.id);
+                } else if lacks_block {
+                    for target in &group.targets {
+                        seal_before_transaction(merge, outputs, delivery, history, group.id, *target)?;
+                    }
+                    scan_blocks.reserve(group.id, outputs)?;
+                    seq = None;
+                }
+            }
+
             match verdict {
                 Verdict::Emit => {
                     let seq = match seq {
@@ -501,12 +530,7 @@ impl Dispatcher {
                         }
 
                         if whole.is_some() && outputs.has_scan_rows(*target) {
-                            // The load's end position is irrelevant: no key range counts as copied until the full table
-                            // scan is complete.
-                            let at = TargetOffset::boundary(merge.processed().clone());
-                            history.note(&at);
-                            let at = merge.place(group.id, at);
-                            outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
+                            seal_before_transaction(merge, outputs, delivery, history, group.id, *target)?;
                         }
 
                         if is_shaped {

@@ -7,6 +7,9 @@
 //! those that are sent later. The target is unusable until all rows have arrived. No range is Done before that, and if
 //! the run ends early, the target is emptied and loaded again.
 //!
+//! A target that [keeps emitting](Merge::keeps_emitting) also gets the changes up to `hw`. The scan's rows must then be
+//! numbered between those and the later ones.
+//!
 //! Call [`Merge::open_whole`] while the lock is held, and send the rows in any number of epochs. Call
 //! [`Merge::whole_read`] after the last row, and [`Merge::finish_whole`] between transactions.
 
@@ -43,6 +46,14 @@ pub(crate) struct Whole {
     seen: BTreeMap<Xid, Option<Position>>,
 }
 
+impl Whole {
+    /// Whether the snapshot has the changes of an XA transaction whose commit is logged at `at`.
+    fn has_seen(&self, xid: Option<&Xid>, at: &Position) -> bool {
+        let reused = xid.and_then(|xid| self.seen.get(xid));
+        reused.is_some_and(|reused| reused.as_ref().is_none_or(|reused| at < reused))
+    }
+}
+
 impl<R> Merge<R> {
     /// Starts a full table scan. The table must be locked, its snapshot started, and `hw` the end of the binlog.
     /// Returns `false` if the table may not be read now.
@@ -70,28 +81,42 @@ impl<R> Merge<R> {
         true
     }
 
+    /// The tables with a full table scan in progress.
+    pub(crate) fn scans(&self) -> impl Iterator<Item = GroupId> + '_ {
+        self.index.whole.iter().copied()
+    }
+
     /// Whether a full table scan of the table is in progress.
     #[must_use]
     pub fn reads_whole(&self, table: GroupId) -> bool {
         self.tables.get(table).is_some_and(|t| t.whole.is_some())
     }
 
-    /// Returns the verdict for a change in an event that ends at `at`, or `None` if no full table scan of the table is
-    /// in progress. `ordinal` is as for [`Merge::change`].
+    /// Returns the verdict for a change in an event that ends at `at`, or `None` if no full table scan of the table
+    /// affects it. `ordinal` is as for [`Merge::change`].
     #[must_use]
     pub fn judge_whole(&self, table: GroupId, at: &Position, ordinal: u32) -> Option<Verdict> {
         let t = self.tables.get(table)?;
         let whole = t.whole.as_ref()?;
+        if t.keep_emitting && *at <= whole.hw {
+            return None;
+        }
 
         // A catch-up may begin before the position at which the table was parked.
         if t.ahead.as_ref().zip(self.current.as_ref()).is_some_and(|(ahead, txn)| ahead.covers(txn, ordinal)) {
             return Some(Verdict::Drop(DropRule::AlreadyDelivered));
         }
 
-        let xa = self.decides.as_ref().and_then(|xid| whole.seen.get(xid));
-        let is_seen_xa = xa.is_some_and(|reused| reused.as_ref().is_none_or(|reused| at < reused));
         // `hw` is never inside a transaction, so all its events get the same verdict.
-        Some(if *at <= whole.hw || is_seen_xa { Verdict::Drop(DropRule::BelowHighWatermark) } else { Verdict::Emit })
+        let is_scanned = *at <= whole.hw || whole.has_seen(self.decides.as_ref(), at);
+        Some(if is_scanned && !t.keep_emitting { Verdict::Drop(DropRule::BelowHighWatermark) } else { Verdict::Emit })
+    }
+
+    /// Whether the table's scan has the changes of the current transaction, although they are logged after its position.
+    #[must_use]
+    pub fn is_seen_whole(&self, table: GroupId, at: &Position) -> bool {
+        let whole = self.tables.get(table).and_then(|t| t.whole.as_ref());
+        whole.is_some_and(|whole| whole.has_seen(self.decides.as_ref(), at))
     }
 
     /// Whether a change that [`Self::judge_whole`] decided to emit must be deferred until the scan is complete.
@@ -204,6 +229,25 @@ mod tests {
         assert!(m.is_live(T) && m.whole_due().next().is_none() && m.durable_ranges(T) == [KeyRange::default()]);
         m.begin(gtid(5));
         assert_eq!(judge(&mut m, 61), Some(Verdict::Emit));
+    }
+
+    #[test]
+    fn a_target_that_keeps_emitting_gets_the_changes_that_the_scan_has() {
+        let mut m = merge();
+        m.keep_emitting(T);
+        let seen = Xid::new(1, b"seen", b"");
+        assert!(m.open_whole_with(T, at(40), [seen.clone()].into()));
+
+        m.begin(gtid(2));
+        assert_eq!(m.judge_whole(T, &at(40), 0), None);
+        assert_eq!(judge(&mut m, 40), Some(Verdict::Emit));
+        m.commit(at(40));
+
+        m.begin(gtid(3));
+        assert!(!m.is_seen_whole(T, &at(50)));
+        m.decides(seen);
+        assert!(m.is_seen_whole(T, &at(50)));
+        assert_eq!(m.judge_whole(T, &at(50), 0), Some(Verdict::Emit));
     }
 
     #[test]

@@ -460,17 +460,18 @@ impl Topology {
                         rebuild.last_own = detached.filter(|_| renewal.gone).and_then(|target| target.last);
                     }
                     Resumption::Continue => {
-                        // A full table scan follows the marker in a new era, which a shard does not ask for.
-                        let marks =
-                            (context.policy)(name).marks_truncates && !(is_scanned && destination.shard.is_some());
+                        let marks = (context.policy)(name).marks_truncates;
                         let has_rows = detached.is_none_or(|target| target.last.is_some());
                         let marker = marks.then(|| marker_before(barrier.sequence.change, context.now));
                         destination.continue_history(marker, has_rows, renewal.trigger.clone(), &mut notes);
 
-                        if !is_scanned {
+                        // Without markers, the rows of an interrupted scan must be found and removed.
+                        if is_scanned && !marks {
+                            notes.history_end = Some((barrier.sequence.scan_row, barrier.sequence.change));
+                        } else {
+                            notes.history_end = None;
                             continued.push(no);
                         }
-                        notes.history_end = is_scanned.then_some((barrier.sequence.scan_row, barrier.sequence.change));
                         let last = match detached {
                             Some(target) => target.last,
                             None => Some(barrier.sequence.change.saturating_sub(1)),

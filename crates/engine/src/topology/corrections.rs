@@ -42,15 +42,13 @@ impl Topology {
         self.destination(no).is_ok_and(|it| it.state == DestinationState::Open && !it.is_changing() && !it.interrupted)
     }
 
-    /// Whether a history can be restated without a command. A shard cannot order a full table scan after its marker.
+    /// Whether a history can be restated without a command.
     pub(crate) fn may_restate(&self, no: TargetNo) -> bool {
         let Ok(name) = self.source_of(no) else { return false };
         let policy = self.schema_policy(name);
         let Policy { tables, case, skips_snapshots, .. } = &self.policy;
         let has_all_rows = !skips_snapshots && tables.filter(&name.database, &name.table, *case).is_none();
-        let is_scanned_shard = self.source(name).is_ok_and(|it| it.is_scanned())
-            && self.destination(no).is_ok_and(|it| it.shard.is_some());
-        policy.marks_truncates && policy.reread != Reread::Ask && has_all_rows && !is_scanned_shard
+        policy.marks_truncates && policy.reread != Reread::Ask && has_all_rows
     }
 
     /// Why a history will be restated, if it has a doubt that no upsert target shares.
@@ -143,7 +141,6 @@ impl Topology {
         barrier: &Barrier,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        let is_scanned = self.source(name)?.is_scanned();
         let marker = marker_before(barrier.sequence.change, context.now);
 
         let mut restated = Vec::new();
@@ -155,22 +152,30 @@ impl Topology {
 
             let cause = doubt.cause.text();
             let destination = self.destination_mut(no)?;
-            // The second step begins a new era, if the rows of a full table scan would precede the marker.
-            destination.alter(vec![Step::Mark(marker.clone()), Step::Adopt], Trigger::other(cause));
+            destination.alter(vec![Step::Mark(marker.clone())], Trigger::other(cause));
 
             let text = format!("{} gets a truncate marker and a snapshot after {cause}", destination.name);
             tracing::info!(table = %name, "{text}");
             self.announce(NoticeKind::Rebuild, name, text);
 
             let ahead = (context.committed)(no).ahead;
-            restated.push((no, TargetState { ahead, done: Vec::new(), may_hold_more: !is_scanned }));
+            restated.push((no, TargetState { ahead, done: Vec::new(), may_hold_more: true }));
         }
 
-        self.source_mut(name)?.notes.history_end =
-            is_scanned.then_some((barrier.sequence.scan_row, barrier.sequence.change));
         self.store_update(self.build_update(name, restated.iter().map(|(no, state)| (*no, Some(state.clone()))))?);
         self.restart_snapshots(restated);
         Ok(())
+    }
+
+    /// Adds a marker to a history, so that the changes which its full table scan has seen do not count twice.
+    pub(super) fn scan_reached(&mut self, no: TargetNo, sequence: i64, context: &Context<'_>) -> Result<(), RunError> {
+        if !self.destination(no)?.mode.is_history() || !self.schema_policy(self.source_of(no)?).marks_truncates {
+            return Ok(());
+        }
+
+        let marker = marker_before(sequence.saturating_add(1), context.now);
+        self.destination_mut(no)?.alter(vec![Step::MarkScan(marker)], Trigger::other("a full table scan"));
+        self.store_and_advance(no)
     }
 
     /// Ends the doubts of the histories whose current rows begin again with this update.

@@ -534,6 +534,8 @@ pub(crate) enum TableEvent {
     /// Doris does not accept a target's loads. A resync of its table would wait for them.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),
+    /// A target that gets every change has got those before its full table scan. The scan's rows follow this number.
+    ScanReached(TargetNo, i64),
     /// The answer to [`TableAction::FindLogEnd`].
     LogEnd {
         ticket: u64,

@@ -125,7 +125,9 @@ impl Topology {
             // During a rebuild, the old table still contains the truncated rows. Mark it as outdated, so that they are
             // not copied into the new table.
             Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => notes.target_mut(&table).is_outdated = true,
-            Some(Step::Mark(marker)) if mode.is_history() => notes.marked_at = Some(marker.sequence),
+            Some(Step::Mark(marker) | Step::MarkScan(marker)) if mode.is_history() => {
+                notes.marked_at = Some(marker.sequence)
+            }
             _ => {}
         }
 

@@ -368,6 +368,7 @@ impl Topology {
             TableEvent::GapConfirmed { table, id } => self.confirm_gap(&table, id)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,
+            TableEvent::ScanReached(target, sequence) => self.scan_reached(target, sequence, context)?,
             TableEvent::LogEnd { ticket, end } => self.sweep_fence.found(ticket, end),
             TableEvent::Filled(target) => self.filled(target)?,
             TableEvent::Drained(target) => self.drained(target, context)?,

@@ -431,7 +431,8 @@ impl Topology {
             if let Some(end) = table.end.clone()
                 && renewal.is_heir()
             {
-                renewal.notes.departed.get_or_insert_with(|| Box::new(end));
+                let has_unread_changes = table.has_changes;
+                renewal.notes.departed.get_or_insert_with(|| Box::new(Departed { has_unread_changes, ..end }));
             }
             self.renewal_changed(renewal);
         }

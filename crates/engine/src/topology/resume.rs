@@ -81,9 +81,12 @@ impl Topology {
         let destination = self.destination(no)?;
         let is_scanned = self.source(self.source_of(no)?)?.is_scanned();
 
+        let gets_every_change =
+            |point: &ResumePoint| destination.mode.is_history() && point.progress.state.may_hold_more;
+
         Ok(match point {
             _ if destination.is_changing() => Some("it stopped during a rebuild, a resync or a schema change"),
-            Some(point) if is_scanned && point.progress.state.done.is_empty() => {
+            Some(point) if is_scanned && point.progress.state.done.is_empty() && !gets_every_change(point) => {
                 Some("it stopped during a full table scan")
             }
             Some(_) if !destination.is_atomic(&self.policy) => None,

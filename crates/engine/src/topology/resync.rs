@@ -263,9 +263,13 @@ impl Topology {
                 leftovers.extend(self.rebuild(no, RebuildCause::requested(trigger), Some(feeding), context)?);
                 rescanned.push((no, state));
             } else if core::mem::take(&mut destination.interrupted) {
-                destination.alter(vec![Step::Clear], Trigger::other("an interrupted full table scan"));
-                let empty = true;
-                rescanned.push((no, restarted(mode, &(context.committed)(no), empty)));
+                let committed = (context.committed)(no);
+                // A history that gets every change keeps its rows, and the next scan begins with a marker.
+                let may_hold_more = mode.is_history() && committed.may_hold_more;
+                if !may_hold_more {
+                    destination.alter(vec![Step::Clear], Trigger::other("an interrupted full table scan"));
+                }
+                rescanned.push((no, TargetState { ahead: committed.ahead, done: Vec::new(), may_hold_more }));
             } else if request.refill && mode.has_unique_key() && !needs_full_scan {
                 if sweeps {
                     let reshaped = false;

@@ -87,8 +87,9 @@ impl TablePreparer {
         }
 
         // A snapshot includes the table's changes, but a history that continues and marked rows need each of them.
+        let policy = self.config.table_rules.schema(&new.name.database, &new.name.table, self.case);
         let needs_changes = is_known
-            && !table.needs_full_scan()
+            && (policy.marks_truncates || !table.needs_full_scan())
             && (routes.iter().any(|(_, mode)| mode.is_history()) || self.config.keeps_deleted(&new.name, self.case));
         if targets.iter().all(is_read) && !needs_changes {
             if !new.is_in_catalog() {

@@ -307,6 +307,11 @@ impl Batcher {
         self.sequence.next_for_scan(count)
     }
 
+    /// Reserves numbers for a full table scan whose rows must follow the changes so far.
+    pub(crate) fn next_block(&mut self) -> Result<core::ops::Range<i64>, RunError> {
+        self.sequence.next_block()
+    }
+
     pub(crate) const fn sequence(&self) -> &Sequence {
         &self.sequence
     }

@@ -1,5 +1,8 @@
 //! Assigns sequence numbers to rows.
 
+use core::ops::Range;
+
+use crate::checkpoint::BLOCK_BITS;
 use crate::error::RunError;
 use crate::topology::NextNumbers;
 
@@ -42,6 +45,14 @@ impl Sequence {
         let first = self.number(self.n.saturating_add(1))?;
         self.n = self.n.saturating_add(i64::from(count));
         self.number(self.n).map(|_| first)
+    }
+
+    /// Reserves a whole block, which is above all earlier numbers and below all later ones.
+    pub(crate) fn next_block(&mut self) -> Result<Range<i64>, RunError> {
+        let size = 1 << BLOCK_BITS;
+        let first = (self.n >> BLOCK_BITS).saturating_add(1).saturating_mul(size);
+        self.n = first.saturating_add(size);
+        Ok(self.number(first)?..self.number(self.n)?)
     }
 
     /// The next numbers for full scan rows and for changes.
@@ -130,6 +141,19 @@ mod tests {
         assert!(
             (last..rows[0]).contains(&staged_range(rows[1]).0) && (rows[1]..change).contains(&staged_range(change).0)
         );
+    }
+
+    #[test]
+    fn a_block_lies_between_earlier_and_later_changes() {
+        let mut sequence = Sequence::new(4);
+        let earlier = sequence.next().unwrap();
+        let block = sequence.next_block().unwrap();
+        let later = sequence.next().unwrap();
+
+        let first = earlier >> BLOCK_BITS;
+        let blocks = [earlier, block.start, block.end - 1, later].map(|number| (number >> BLOCK_BITS) - first);
+        assert_eq!(blocks, [0, 1, 1, 2]);
+        assert!((0..1 << 9).any(|_| sequence.next_block().is_err()));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! | drops a partition whose rows Doris can select | gets a delete for each of its current rows there |
 //! | changes rows in another way | is *restated*: it gets a truncate marker and a snapshot |
 
-use super::plan::{Change, Plan, Read, TargetBefore};
+use super::plan::{Change, Plan, Read};
 use crate::checkpoint::Step;
 use crate::config::Reread;
 use crate::schema::ddl::Rows;
@@ -33,19 +33,16 @@ impl Change<'_> {
         }
     }
 
-    /// Whether a history may be restated without a command. A shard cannot order a full table scan after its marker.
-    pub(crate) fn may_restate(&self, target: &TargetBefore<'_>) -> bool {
-        let is_shard = target.shapes.is_some_and(|[_, new]| new.table.is_merged());
-        self.policy.marks_truncates && self.policy.reread != Reread::Ask && !(is_shard && self.needs_full_scan)
+    /// Whether a history may be restated without a command.
+    pub(crate) fn may_restate(&self) -> bool {
+        self.policy.marks_truncates && self.policy.reread != Reread::Ask
     }
 
     pub(crate) fn restated(&self, mut plan: Plan) -> Plan {
         plan.steps.retain(|step| !matches!(step, Step::AppendDeletes { .. } | Step::Mark(_)));
         plan.steps.push(Step::Mark(self.marker.clone()));
-        // This step begins a new era, so that the rows of the scan follow the marker.
-        plan.steps.extend(self.needs_full_scan.then_some(Step::Adopt));
 
         let done = "gets a truncate marker and a snapshot";
-        Plan { read: Read::Refill, gets_every_change: !self.needs_full_scan, fits: false, done, ..plan }
+        Plan { read: Read::Refill, gets_every_change: true, fits: false, done, ..plan }
     }
 }

@@ -116,11 +116,9 @@ impl Plan {
         if self.read == Read::No || self.steps.iter().any(Step::is_fill) {
             return now;
         }
-        TargetState {
-            done: Vec::new(),
-            may_hold_more: self.gets_every_change || self.read == Read::Refill && mode.has_unique_key(),
-            ..now
-        }
+
+        let keeps_rows = self.read == Read::Refill && (mode.has_unique_key() || mode.is_history() && now.may_hold_more);
+        TargetState { done: Vec::new(), may_hold_more: self.gets_every_change || keeps_rows, ..now }
     }
 }
 

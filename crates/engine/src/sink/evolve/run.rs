@@ -216,6 +216,7 @@ impl StepJob {
             Step::Convert(_) => Outcome::NeedsRewrite,
             Step::Layout => self.compare_layout().await?,
             Step::Mark(marker) => self.mark_truncation(marker.sequence).await?,
+            Step::MarkScan(marker) => Box::pin(self.mark_scan(marker.sequence)).await?,
             Step::Move { marker, condition } => Box::pin(self.move_rows(marker, condition.as_ref())).await?,
             Step::Fill { from, is_renamed, renumbered } => {
                 return Box::pin(self.fill(from, *is_renamed, *renumbered)).await;
@@ -295,6 +296,11 @@ impl StepJob {
             Err(e) if !e.is_retryable() && rewrite::is_about_layout(&e) => Ok(Outcome::NeedsRewrite),
             result => result.map(|_| Outcome::Done),
         }
+    }
+
+    async fn mark_scan(&self, sequence: i64) -> Result<Outcome, SinkError> {
+        let current = self.client.sql().since_truncation(self.rows().up_to(Some(sequence))).await?;
+        if self.client.sql().has_any(current).await? { self.mark_truncation(sequence).await } else { Ok(Outcome::Done) }
     }
 
     async fn mark_truncation(&self, sequence: i64) -> Result<Outcome, SinkError> {
@@ -413,8 +419,7 @@ impl StepJob {
     async fn is_ahead_of_scan(&self) -> Result<bool, SinkError> {
         let Some(next) = self.next_scan_row else { return Ok(false) };
         let Some((_, end)) = self.notes.history_end else { return Ok(false) };
-        let has_marker = self.change.steps.iter().any(|step| matches!(step, Step::Mark(_)));
-        if !self.has_source_key && !has_marker || self.present_rows.is_none() || next >= end {
+        if !self.has_source_key || self.present_rows.is_none() || next >= end {
             return Ok(false);
         }
 

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::era_of;
+use crate::checkpoint::BLOCK_BITS;
 use crate::verify::files;
 
 /// Compaction merges adjacent loads up to this many rows.
@@ -43,9 +43,10 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Merges two loads if their attributes match and they have at most `most_rows` rows together.
+    /// Merges two loads if their attributes match and they have at most `most_rows` rows together. Between two blocks
+    /// of sequence numbers, a full table scan may still add rows.
     pub(super) fn joined(self, next: Self, most_rows: u64) -> Option<Self> {
-        let kind = |load: Self| (load.shape, load.committed, load.altered, load.fill, era_of(load.seq.0));
+        let kind = |load: Self| (load.shape, load.committed, load.altered, load.fill, load.seq.0 >> BLOCK_BITS);
         let rows = self.rows.saturating_add(next.rows);
         let hashes = Some(self.hashes?.wrapping_add(next.hashes?));
         (self.committed && !self.is_open && !next.is_open && kind(self) == kind(next) && rows <= most_rows)

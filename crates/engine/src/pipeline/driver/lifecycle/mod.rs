@@ -13,6 +13,7 @@ mod markers;
 mod parking;
 mod protection;
 mod renames;
+mod scans;
 mod statements;
 mod steps;
 
@@ -361,8 +362,9 @@ impl Core<'_> {
             // The rows that have waited for a failed step may be gone from the source before the snapshot reads them.
             // A history that gets a marker and a snapshot must not miss them either.
             let is_restated = reread && fresh.mode.is_history();
+            let takes_earlier_changes = !table.needs_full_scan() || fresh.last.may_hold_more;
             let keeps_rows =
-                (is_rebuilt || is_restated) && !table.needs_full_scan() && self.target(no)?.can_pass_rows_to(&fresh);
+                (is_rebuilt || is_restated) && takes_earlier_changes && self.target(no)?.can_pass_rows_to(&fresh);
             let outputs = self.dispatcher.outputs_mut();
             outputs.discard_deferred(index);
             if keeps_rows {

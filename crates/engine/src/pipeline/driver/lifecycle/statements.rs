@@ -416,7 +416,9 @@ impl Core<'_> {
 
     /// Whether a target may have got rows after its last truncate marker. A shard's last number is stored with a delay.
     fn may_have_current_rows(&self, target: &AttachedTarget, notes: &TableNotes) -> bool {
-        target.shard().is_some() || !self.store.last_sequence(target.no).is_ok_and(|last| last <= notes.marked_at)
+        // The table's last marker may be that of another history.
+        let is_empty = |last: Option<i64>| last.is_none() || last == notes.marked_at;
+        target.shard().is_some() || !self.store.last_sequence(target.no).is_ok_and(is_empty)
     }
 
     /// Switches decoding and snapshot reads to the new schema. Chunks in flight may have been read with either schema.
@@ -455,26 +457,6 @@ impl Core<'_> {
             self.forget_groups(gone);
         }
         self.dispatcher.note_origin(index, notes, &self.preparer.server_uuid);
-        Ok(())
-    }
-
-    /// Aborts the full table scans of these groups. Their targets must be emptied before a new scan can complete.
-    pub(crate) fn interrupt_scans(&mut self, groups: &[GroupId], why: &str) -> Result<(), RunError> {
-        for &group in groups {
-            tracing::warn!(
-                table = self.dispatcher.name_of(group),
-                reason = why,
-                "full table scan interrupted; its targets will be emptied and the scan will start again"
-            );
-            self.reporter.scan_interrupted(&self.dispatcher, group, why, &self.session.board);
-
-            self.chunks.full_scans.forget(group);
-            let indexes = self.dispatcher.targets_of(group).into_iter();
-            let targets = Vec::from_iter(indexes.filter_map(|index| Some(self.dispatcher.target(index)?.no)));
-            for no in targets {
-                self.apply_one(TableEvent::ScanInterrupted(no))?;
-            }
-        }
         Ok(())
     }
 }
@@ -637,9 +619,8 @@ fn plan_target(
         notes.has_late_key = true;
     }
 
-    // Omit the truncation marker row while a full table scan is pending, because the scan's rows would have lower
-    // sequence numbers than the marker.
-    let is_scan_pending = change.needs_full_scan && !merge.is_live(target.group);
+    // Omit the truncate marker while a first full table scan is pending, because its rows have lower sequence numbers.
+    let is_scan_pending = change.needs_full_scan && !merge.is_live(target.group) && !merge.keeps_emitting(target.group);
     plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !is_scan_pending);
 
     // A pending scan starts again, and replaces the rows that it has loaded.
@@ -660,9 +641,7 @@ fn plan_target(
             return Ok(Plan { done: "is rebuilt, because the statement completes a reload", ..Plan::rebuild() });
         }
         let source = QualifiedName::of(&table.schema);
-        if change.may_restate(&standing) && preparer.config.snapshots_all_rows(&source, preparer.case) {
-            let next = dispatcher.outputs().sequence().upcoming();
-            notes.history_end = change.needs_full_scan.then_some((next.scan_row, next.change));
+        if change.may_restate() && preparer.config.snapshots_all_rows(&source, preparer.case) {
             return Ok(change.restated(plan));
         }
         notes.doubt(&name, DoubtCause::Statement);

@@ -311,7 +311,12 @@ impl Core<'_> {
         let policy = topology.schema_policy(&source);
         let settings = self.preparer.config.expression_settings(&source, self.preparer.case);
         let marker = match change.step() {
-            Some(Step::Mark(marker) | Step::Move { marker, .. } | Step::AppendDeletes { marker, .. }) => Some(marker),
+            Some(
+                Step::Mark(marker)
+                | Step::MarkScan(marker)
+                | Step::Move { marker, .. }
+                | Step::AppendDeletes { marker, .. },
+            ) => Some(marker),
             _ => notes.target(sink).missed_drop(),
         };
         let drops_column = matches!(change.step(), Some(Step::Drop { .. } | Step::SaveRest(_)));

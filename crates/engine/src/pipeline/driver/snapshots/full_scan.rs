@@ -291,6 +291,8 @@ impl Driver<'_> {
 
     /// Emits the received scan rows and requests more. Call it between transactions. Returns whether a table became live.
     pub(crate) fn advance_full_scans(&mut self, now: Instant) -> Result<bool, RunError> {
+        self.core.mark_scans()?;
+
         // Until the stream has reached a scan, a statement may still show that its rows belong to another table.
         let ahead = Vec::from_iter(self.core.dispatcher.scans_ahead());
 
@@ -298,7 +300,8 @@ impl Driver<'_> {
         while at < self.core.chunks.full_scans.count() {
             let has_room = self.core.chunks.full_scans.reading.get(at).is_some_and(|it| self.has_room_for(it, now));
             let Some(reading) = self.core.chunks.full_scans.reading.get_mut(at) else { break };
-            let Some(hw) = reading.hw.as_ref().filter(|_| !ahead.contains(&reading.id)) else {
+            let is_due = !ahead.contains(&reading.id) && self.core.dispatcher.may_emit_scan_rows(reading.id);
+            let (Some(hw), true) = (&reading.hw, is_due) else {
                 at = at.saturating_add(1);
                 continue;
             };
