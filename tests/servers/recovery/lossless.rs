@@ -255,8 +255,9 @@ fn the_unread_changes_of_a_renamed_shard_are_reported_at_its_drop() {
     for statements in cases {
         let Some(mut rig) = upserts("") else { return };
         rig.shard = "{table}".to_owned();
+        // A prefix key needs a full table scan, so the shard cannot catch up.
         rig.source_sql(
-            "CREATE TABLE t_1 (id INT, v TEXT, PRIMARY KEY (id, v(3))); CREATE TABLE a (id INT PRIMARY KEY);
+            "CREATE TABLE t_1 (id INT, v TEXT, PRIMARY KEY (id, v(3)));
              INSERT INTO t_1 VALUES (1, ''), (2, ''); GRANT LOCK TABLES ON $db.* TO repl",
         );
         rig.run_well();

@@ -12,9 +12,11 @@ const ADD_EXPRESSION: &str = "ADD w INT DEFAULT (id + 1)";
 fn with_table(name: &str, key: &str, rows: u32) -> Option<Rig> {
     let table = format!(
         "CREATE TABLE {name} (id INT, v INT DEFAULT 0, k VARCHAR(9) DEFAULT ''{key});
-         INSERT INTO {name} (id) SELECT seq FROM seq_1_to_{rows}; GRANT LOCK TABLES ON $db.* TO repl"
+         INSERT INTO {name} (id) SELECT seq FROM seq_1_to_{rows}"
     );
-    Rig::create(server::lease_of(Flavor::Mariadb1011)?, server::database(), &table)
+    let rig = Rig::create(server::lease_of(Flavor::Mariadb1011)?, server::database(), &table)?;
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+    Some(rig)
 }
 
 /// The history without the rows of its scans.
@@ -125,8 +127,8 @@ fn a_shard_is_corrected() {
 
     rig.source_sql(&format!("ALTER TABLE t_1 {ADD_EXPRESSION}; DELETE FROM t_1 WHERE id = 1; DELETE FROM t_2"));
     rig.expect("run --until current --verify", 0, "history intact");
-    let rows = rig.history_of("t", &["_ms_shard", "_ms_op", "id", "w"]).into_iter();
-    let rows = Vec::from_iter(rows.map(|row| Vec::from_iter(row.into_iter().flatten()).join(" ")));
+    let (_, rows) = rig.sql(&rig.expand("SELECT _ms_shard, _ms_op, id, w FROM log_$db.t ORDER BY _ms_seq")).unwrap();
+    let rows = Vec::from_iter(rows.into_iter().map(|row| Vec::from_iter(row.into_iter().flatten()).join(" ")));
     let of = |shard| Vec::from_iter(rows.iter().filter_map(|row| row.strip_prefix(shard)));
     assert_eq!(of("t_1 "), ["r 1", "r 2", "t", "d 1 2", "t", "r 2 3"]);
     assert_eq!(of("t_2 "), ["r 9", "d 9"]);

@@ -265,6 +265,9 @@ pub(crate) struct Altering {
     /// The key up to which the step has copied the rows of an upsert table, as SQL literals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) copied_key: Vec<String>,
+    /// Whether a swap has taken the rows of dropped partitions out of the tables that it replaces.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_moved_rows: bool,
     /// Whether a user requested a resync of this shard, which permits rewriting a table shared with other pipelines.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) requested: bool,
@@ -320,6 +323,8 @@ pub(crate) struct Rebuild {
     /// The target that loads the old table meanwhile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) feed: Option<Feed>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) key_log: Option<KeyLog>,
     /// If the old table has been fed: the first sequence number that both tables may have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fed_from: Option<i64>,
@@ -335,6 +340,37 @@ pub(crate) struct Feed {
     pub(crate) target: TargetNo,
     /// False if the old table has rows that only the rebuild corrects.
     pub(crate) is_exact: bool,
+}
+
+/// A work table with the key and the operation of each change that the frozen old table of a [`Rebuild`] misses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyLog {
+    pub(crate) table: String,
+    pub(crate) state: KeyLogState,
+    /// For the table of each earlier attempt: the first sequence number that it has missed.
+    pub(crate) frozen_at: BTreeMap<String, i64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum KeyLogState {
+    /// This stored target, which has no route, loads it.
+    Running(TargetNo),
+    /// It has every change up to the swap.
+    Complete,
+    Incomplete,
+}
+
+impl Rebuild {
+    /// The target that loads the key log.
+    pub(crate) fn logger(&self) -> Option<TargetNo> {
+        if let KeyLogState::Running(no) = self.key_log.as_ref()?.state { Some(no) } else { None }
+    }
+
+    /// The target that gets every change beside the new table: the feed, or else that of the key log.
+    pub(crate) fn follower(&self) -> Option<TargetNo> {
+        self.feed.map(|feed| feed.target).or_else(|| self.logger())
+    }
 }
 
 /// The removal of the rows that a refill has not written again. It is stored when the refill begins.
@@ -404,9 +440,13 @@ impl PendingChanges {
         }
     }
 
-    /// For each [`Feed`], the target whose rebuild it belongs to.
+    pub(crate) fn is_logger(&self, no: TargetNo) -> bool {
+        self.rebuilds.values().any(|rebuild| rebuild.logger() == Some(no))
+    }
+
+    /// For each [follower](Rebuild::follower), the target whose rebuild it belongs to.
     pub(crate) fn feeds(&self) -> BTreeMap<TargetNo, TargetNo> {
-        self.rebuilds.iter().filter_map(|(no, rebuild)| Some((rebuild.feed?.target, *no))).collect()
+        self.rebuilds.iter().filter_map(|(no, rebuild)| Some((rebuild.follower()?, *no))).collect()
     }
 
     /// A target's shard name, if it is in a merged table.

@@ -118,6 +118,9 @@ pub(crate) struct DetachedTable {
     /// Whether a part of the binlog was skipped after the table was detached.
     #[serde(default)]
     pub(crate) has_gap: bool,
+    /// Whether the rows that a renamed shard has passed on lack later changes.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) lacks_changes: bool,
 }
 
 impl DetachedTable {
@@ -136,6 +139,7 @@ impl DetachedTable {
             altered: false,
             gone: false,
             has_gap: false,
+            lacks_changes: false,
         }
     }
 

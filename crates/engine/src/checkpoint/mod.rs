@@ -45,7 +45,8 @@ pub(crate) mod versions;
 pub use backend::Backend;
 pub(crate) use cascades::SUSPECTS;
 pub(crate) use change::{
-    Altering, Computation, Converted, Feed, Marker, NewType, PendingChanges, Rebuild, Rewind, Step, SwapProof, Sweep,
+    Altering, Computation, Converted, Feed, KeyLog, KeyLogState, Marker, NewType, PendingChanges, Rebuild, Rewind,
+    Step, SwapProof, Sweep,
 };
 pub(crate) use comments::CopiedComments;
 pub(crate) use defaults::Defaults;

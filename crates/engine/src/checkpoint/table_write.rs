@@ -45,7 +45,7 @@ pub(crate) enum TableWrite {
     /// Replaces the list of tables that cannot be captured.
     Refusals(Vec<NotFollowed>),
     LeftoverDropped(QualifiedName),
-    /// Removes the feed of a target's rebuild.
+    /// Removes the follower of a target's rebuild.
     FeedEnded {
         target: TargetNo,
         rebuild: Box<Rebuild>,

@@ -76,7 +76,7 @@ fn read_state(config: &Config) -> (Vec<Skipped>, Option<usize>) {
         let state = store.read().ok().flatten();
         let pending = store.pending_changes().unwrap_or_default();
         let targets = state.map(|state| {
-            let served = state.targets.iter().filter(|target| target.quarantine.is_none());
+            let served = state.targets.iter().filter(|it| it.quarantine.is_none() && !pending.is_logger(it.target));
             BTreeSet::from_iter(served.map(|target| pending.visible(target))).len()
         });
         (store.not_followed().unwrap_or_default(), targets)

@@ -228,7 +228,7 @@ pub(crate) fn plan<'p>(
 ) -> Result<Vec<(&'p TableSpec, Vec<Reshaped>)>, RunError> {
     let released: HashSet<TargetNo> = start.routing.released.iter().map(|t| t.target).collect();
     let mut targets: HashMap<QualifiedName, Vec<&StoredTarget>> = HashMap::new();
-    for target in state.targets.iter().filter(|t| !released.contains(&t.target)) {
+    for target in state.targets.iter().filter(|t| !released.contains(&t.target) && !pending.is_logger(t.target)) {
         targets.entry(target.source.clone()).or_default().push(target);
     }
     let stored: HashMap<_, &StoredTable> = state.tables.iter().map(|t| (QualifiedName::of(&t.schema), t)).collect();

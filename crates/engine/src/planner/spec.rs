@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::Mode;
 use millstream_doris_sink::TargetTable;
-use millstream_doris_sink::internal::{FoundTable, TableLayout, ValueRules};
+use millstream_doris_sink::internal::{FoundTable, Source, TableLayout, ValueRules};
 
 use super::excluded::Excluded;
 use super::targets::routed_targets;
@@ -163,6 +163,20 @@ impl TableSpec {
             .map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
         partition::require_value(mapping, &mut plan);
         Ok(if self.shard(source).is_some() { plan.merged() } else { plan })
+    }
+
+    /// Builds the definition of the key log `table` for the upsert target `logged`.
+    pub(crate) fn key_log(
+        &self,
+        mapping: &RowMapping,
+        logged: &QualifiedName,
+        table: &str,
+    ) -> Result<TargetTable, RunError> {
+        let upsert = self.plan(mapping, logged, Mode::Upsert)?;
+        let mut log = self.plan(mapping, &QualifiedName::new(&logged.database, table), Mode::Append)?;
+        log.columns.retain(|column| matches!(column.source, Source::Meta(_)));
+        log.columns.extend(upsert.keys().cloned());
+        Ok(log)
     }
 
     /// This table's shard name in `sink`, if `sink` is a merged table.

@@ -105,6 +105,8 @@ impl Topology {
         let is_open = destination.state == DestinationState::Open;
         let since = visible_up_to(no, &destination, context);
 
+        let running = self.destination_mut(no)?.rebuild.as_mut();
+        let key_log = running.and_then(|it| it.pass_key_log_on(context.sequence));
         let mut leftovers = self.abandon_rebuild(no, destination.feed().is_some())?;
         if destination.is_quarantined() || destination.has_rows_to_move() {
             self.source_mut(&name)?.notes.give_up_drops(&destination.name);
@@ -134,6 +136,7 @@ impl Topology {
             // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
             rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
             (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
+            rebuild.key_log = key_log;
             rebuild.last_own = earlier.and_then(|earlier| earlier.last_own);
         }
 
@@ -272,6 +275,9 @@ impl Topology {
                     self.destination_mut(*no)?.mode = Mode::Upsert;
                 }
                 self.destination_mut(*no)?.add_to_rebuild(&plan.steps);
+                if plan.needs_key_log {
+                    self.begin_key_log(*no, plan.state.ahead.clone())?;
+                }
             } else {
                 if let Some(sweep) = plan.sweep {
                     destination.add_sweep(sweep);
@@ -322,7 +328,7 @@ impl Topology {
             return Err(impossible(format_args!("{} is filled, and is neither rebuilt nor swept", destination.name)));
         }
 
-        for no in destination.feed().into_iter().chain([no]) {
+        for no in destination.follower().into_iter().chain([no]) {
             self.destination_mut(no)?.state = DestinationState::Draining;
             self.actions.push(TableAction::Advance(no));
         }
@@ -341,6 +347,7 @@ impl Topology {
             return self.begin_sweep(no);
         }
 
+        self.complete_key_log(no)?;
         let was_fed = self.end_feed(no, context)?;
         let destination = self.destination_mut(no)?;
         if let Some(rebuild) = &mut destination.rebuild {
@@ -372,6 +379,10 @@ impl Topology {
     }
 
     pub(super) fn step_ended(&mut self, no: TargetNo, outcome: Outcome, context: &Context<'_>) -> Result<(), RunError> {
+        if self.logged_by(no).is_some() {
+            return self.key_log_created(no, outcome);
+        }
+
         let name = self.source_of(no)?.clone();
         let destination = self.destination(no)?;
         let Some(mut change) = destination.altering().cloned() else {
@@ -482,6 +493,7 @@ impl Topology {
                 return self.failed(no, &failure, context);
             }
             Outcome::CopiedRange(end) => change.copied_key = end,
+            Outcome::MovedRows => change.has_moved_rows = true,
             Outcome::Carried(up_to) => change.carried = Some(up_to),
             Outcome::Swapped { extra, old } if is_swap => return self.swapped(no, &extra, old, context.now),
             Outcome::WouldLose(columns) => {
@@ -559,7 +571,8 @@ impl Topology {
         self.note_removal(no, Some(&Step::Replace), old)?;
 
         // The swap has removed the work tables of earlier attempts, unless they have rows that exist nowhere else.
-        let mut leftovers = rebuild.earlier;
+        let mut leftovers = Vec::from_iter(rebuild.unused_key_log(&table.database));
+        leftovers.extend(rebuild.earlier);
         for rescue in leftovers.iter_mut().filter_map(|leftover| leftover.rescue.as_mut()) {
             rescue.is_reproducible = false;
             rescue.original = None;

@@ -47,7 +47,7 @@ impl Topology {
                 Some("belongs to two tables")
             } else if let Some(fault) = violated_invariant(destination) {
                 Some(fault)
-            } else if destination.feed().is_some_and(|feed| self.feeds.get(&feed) != Some(no)) {
+            } else if destination.follower().is_some_and(|feed| self.feeds.get(&feed) != Some(no)) {
                 Some("has lost its feed")
             } else {
                 None
@@ -66,7 +66,7 @@ impl Topology {
         let count = self.sources.values().map(|source| source.targets.len()).sum::<usize>();
         assert_eq!([self.targets.len(), self.destinations.len()], [count.saturating_add(self.feeds.len()); 2]);
         assert_eq!((self.tables.len(), self.new_feeds.len()), (count, 0));
-        assert!(self.feeds.iter().all(|(feed, of)| self.destination(*of).unwrap().feed() == Some(*feed)));
+        assert!(self.feeds.iter().all(|(feed, of)| self.destination(*of).unwrap().follower() == Some(*feed)));
         assert!(self.sources.keys().filter(|name| self.is_pending(name)).eq(&self.pending), "{self:#?}");
         assert!(self.targets.keys().filter(|no| self.destination(**no).unwrap().is_changing()).eq(&self.changing));
     }

@@ -69,8 +69,9 @@ impl Topology {
     /// Describes what the user must accept before a departure is applied without a catch-up.
     pub(super) fn lost_changes(&self, name: &QualifiedName) -> Option<String> {
         let keeps = self.policy.tables.schema(&name.database, &name.table, self.policy.case).drops != Drops::Follow;
-        let departed = self.departure(name).filter(|it| it.is_dropped && it.has_unread_changes)?;
-        if !keeps || self.request(name).is_any() {
+        let departed = self.departure(name)?;
+        let is_incomplete = departed.has_unread_changes || self.heir_lacks_changes(name);
+        if !(departed.is_dropped && is_incomplete && keeps) || self.request(name).is_any() {
             return None;
         }
 
@@ -113,6 +114,9 @@ impl Topology {
         );
         let text = "the dated table of a dropped table lacks its last changes, which could not be read";
         self.announce(NoticeKind::Difference, name, text);
+        if let Some(renewal) = &mut self.source_mut(name)?.renewal {
+            renewal.lacks_changes = false;
+        }
         self.note_departure(name, Box::new(Departed { has_unread_changes: false, is_name_reused: true, ..departed }))
     }
 

@@ -200,6 +200,8 @@ pub(crate) struct TargetPlan {
     pub(crate) gains_key: bool,
     /// With `reread`: whether the table in Doris can hold the new rows exactly as it is.
     pub(crate) fits: bool,
+    /// Whether a rebuild without a feed needs a key log.
+    pub(crate) needs_key_log: bool,
     /// Set if stale rows must be removed after the target's new snapshot.
     pub(crate) sweep: Option<Sweep>,
     /// The target's position after the DDL statement.
@@ -220,6 +222,8 @@ pub(crate) enum Outcome {
     Carried(i64),
     /// Rows up to this key are copied. The step continues.
     CopiedRange(Vec<String>),
+    /// The rows of dropped partitions have left the tables that a swap replaces. The step continues.
+    MovedRows,
     /// The rebuilt table has replaced the old one. `extra` lists its columns that the source lacks. `old` is the old
     /// table's new name, if it is kept.
     Swapped {

@@ -29,13 +29,18 @@ pub(super) struct Feeding {
     pub(super) is_exact: bool,
 }
 
-fn live_state(ahead: Option<TargetOffset>) -> TargetState {
+pub(super) fn live_state(ahead: Option<TargetOffset>) -> TargetState {
     TargetState { ahead, done: vec![KeyRange::default()], may_hold_more: false }
 }
 
 impl Destination {
     pub(crate) fn feed(&self) -> Option<TargetNo> {
         Some(self.rebuild.as_ref()?.feed?.target)
+    }
+
+    /// The feed, or else the target of the [key log](super::key_log).
+    pub(crate) fn follower(&self) -> Option<TargetNo> {
+        self.rebuild.as_ref()?.follower()
     }
 
     /// The feed, if the table that readers see is as correct as that of a live target.
@@ -45,11 +50,12 @@ impl Destination {
 }
 
 impl Topology {
+    /// Whether a target is the [follower](Destination::follower) of another.
     pub(crate) fn is_feed(&self, no: TargetNo) -> bool {
         self.feeds.contains_key(&no)
     }
 
-    /// The target whose old table this feed keeps current.
+    /// The target whose rebuild this one follows.
     pub(crate) fn target_of_feed(&self, feed: TargetNo) -> Option<TargetNo> {
         self.feeds.get(&feed).copied()
     }
@@ -65,12 +71,12 @@ impl Topology {
         Ok(destination.has_last_step() && destination.feed().is_none() && !is_takeover && !source.is_scanned())
     }
 
-    /// Like [`Self::targets_of`], with the feeds.
+    /// Like [`Self::targets_of`], with their followers.
     pub(crate) fn writers_of<'t>(
         &'t self,
         source: &'t SourceTable,
     ) -> impl Iterator<Item = (TargetNo, &'t Destination)> {
-        let feeds = self.targets_of(source).filter_map(|(_, destination)| destination.feed());
+        let feeds = self.targets_of(source).filter_map(|(_, destination)| destination.follower());
         self.targets_of(source).chain(feeds.filter_map(|no| Some((no, self.destination(no).ok()?))))
     }
 
@@ -107,11 +113,21 @@ impl Topology {
         let is_exact = feeding.is_exact && is_complete && old.sweep.is_none();
         let destination = Destination::new(old.name.clone(), old.mode, &self.source(&name)?.notes);
 
-        self.last_target = self.last_target.saturating_add(1);
-        let target = TargetNo(self.last_target);
-        self.add_feed(target, no, name, destination);
-        self.new_feeds.push((target, live_state(feeding.at)));
+        let target = self.begin_follower(no, destination, live_state(feeding.at))?;
         Ok(Some(Feed { target, is_exact }))
+    }
+
+    pub(super) fn begin_follower(
+        &mut self,
+        of: TargetNo,
+        destination: Destination,
+        state: TargetState,
+    ) -> Result<TargetNo, RunError> {
+        self.last_target = self.last_target.saturating_add(1);
+        let follower = TargetNo(self.last_target);
+        self.add_feed(follower, of, self.source_of(of)?.clone(), destination);
+        self.new_feeds.push((follower, state));
+        Ok(follower)
     }
 
     /// Returns how a feed applies a schema change, or removes it if the old table cannot take the new rows.
@@ -137,7 +153,7 @@ impl Topology {
         }
     }
 
-    /// Removes a feed before its rebuild is complete.
+    /// Removes a follower before its rebuild is complete.
     pub(super) fn freeze_old_table(
         &mut self,
         feed: TargetNo,
@@ -145,13 +161,18 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let Some(&of) = self.feeds.get(&feed) else { return Ok(()) };
+        if self.logged_by(feed).is_some() {
+            return self.give_up_key_log(feed, reason);
+        }
+
         tracing::warn!(table = %self.destination(of)?.name, reason, "the old table gets no more changes until its rebuild is complete");
         self.end_feed(of, context).map(drop)
     }
 
-    /// Removes a target's feed. The state then has a frozen old table. Returns whether that has every change that is
+    /// Removes a target's follower. The state then has a frozen old table. Returns whether that has every change that is
     /// committed in the new one.
     pub(super) fn end_feed(&mut self, no: TargetNo, context: &Context<'_>) -> Result<bool, RunError> {
+        self.end_key_log(no)?;
         let Some(rebuild) = &mut self.destination_mut(no)?.rebuild else { return Ok(false) };
         let Some(Feed { target: feed, is_exact }) = rebuild.feed.take() else { return Ok(false) };
 
@@ -164,15 +185,20 @@ impl Topology {
 
         let rebuild = Box::new(rebuild.clone());
         self.persist(TableWrite::FeedEnded { target: no, rebuild, feed });
-        self.targets.remove(&feed);
-        let destination = self.destinations.remove(&DestinationId::of(feed));
+        let destination = self.remove_follower(feed);
         if let Some(old) = destination.as_ref().filter(|old| old.has_rows_to_move()) {
             let name = self.source_of(no)?.clone();
             self.change_notes(&name, |notes| notes.give_up_drops(&old.name))?;
         }
-        self.changing.remove(&feed);
-        self.end_feed_role(feed, feed, destination.as_ref());
         Ok(has_all && destination.is_some_and(|it| it.altering().is_none()))
+    }
+
+    pub(super) fn remove_follower(&mut self, follower: TargetNo) -> Option<Destination> {
+        self.targets.remove(&follower);
+        self.changing.remove(&follower);
+        let destination = self.destinations.remove(&DestinationId::of(follower));
+        self.end_feed_role(follower, follower, destination.as_ref());
+        destination
     }
 
     /// Ends the role of `feed`, and detaches `removed`, which is either the feed or its target.

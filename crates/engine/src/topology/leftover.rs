@@ -17,6 +17,7 @@ impl Topology {
         let Some(rebuild) = destination.rebuild.take() else { return Ok(leftovers) };
 
         let visible = destination.name.clone();
+        leftovers.extend(rebuild.unused_key_log(&visible.database));
         let is_emptied = self.request(&source).truncate;
         for mut earlier in rebuild.earlier {
             earlier.rescue.take_if(|_| is_emptied);

@@ -50,6 +50,7 @@ mod feed;
 mod gaps;
 mod histories;
 mod kept;
+mod key_log;
 mod leftover;
 #[cfg(test)]
 mod model_tests;
@@ -292,7 +293,7 @@ impl Topology {
             TableEvent::CreatedInSource(name, time) => self.created_in_source(name, time),
             TableEvent::NewTablesKnown(passed) => self.new_tables_known(passed)?,
             TableEvent::Naming(statement) => self.apply_naming(*statement),
-            TableEvent::NewTableWritten(name) => self.change_new_table(&name, |it| it.has_changes = true),
+            TableEvent::NewTableWritten(name) => self.new_table_written(&name),
             TableEvent::NewTableDoubted(name, cause) => self.doubt_new_tables(&name, cause),
             TableEvent::OriginalReached { copy, txn, definition, scheme } => {
                 self.original_reached(&copy, &txn, definition, scheme.map(|it| *it));

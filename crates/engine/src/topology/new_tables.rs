@@ -121,6 +121,30 @@ impl Topology {
         self.sources.get(name).and_then(|source| source.renewal.as_ref()).is_some_and(|renewal| renewal.is_heir())
     }
 
+    /// Whether the rows that a renamed shard has passed on to this name lack changes.
+    pub(crate) fn heir_lacks_changes(&self, name: &QualifiedName) -> bool {
+        self.sources.get(name).and_then(|source| source.renewal.as_ref()).is_some_and(|renewal| renewal.lacks_changes)
+    }
+
+    /// Whether the main cursor must report the next change of a table that is not captured.
+    pub(crate) fn awaits_first_change(&self, name: &QualifiedName) -> bool {
+        match self.present_new_table(name) {
+            Some(table) => !table.has_changes,
+            None => self.is_heir(name) && !self.is_vacated(name) && !self.heir_lacks_changes(name),
+        }
+    }
+
+    pub(super) fn new_table_written(&mut self, name: &QualifiedName) {
+        if self.present(name).is_some() {
+            return self.change_new_table(name, |table| table.has_changes = true);
+        }
+
+        if let Some(mut heir) = self.sources.get(name).and_then(|source| source.renewal.clone()) {
+            heir.lacks_changes = heir.is_heir();
+            self.renewal_changed(heir);
+        }
+    }
+
     /// Whether a shard that has reached its rename will get the later changes and statements under its `new` name.
     pub(crate) fn will_heir_catch_up(&self, name: &QualifiedName, new: &QualifiedName) -> bool {
         self.next_new_table(new).is_some_and(|(_, table)| table.rows == EarlierRows::OfShard)
@@ -427,12 +451,10 @@ impl Topology {
                 }
             }
 
-            // The main cursor has left this statement to the catch-up.
-            if let Some(end) = table.end.clone()
-                && renewal.is_heir()
-            {
-                let has_unread_changes = table.has_changes;
-                renewal.notes.departed.get_or_insert_with(|| Box::new(Departed { has_unread_changes, ..end }));
+            if renewal.is_heir() {
+                renewal.lacks_changes |= table.has_changes;
+                // The main cursor has left this statement to the catch-up.
+                renewal.notes.departed = renewal.notes.departed.take().or_else(|| table.end.clone().map(Box::new));
             }
             self.renewal_changed(renewal);
         }

@@ -110,7 +110,7 @@ impl Topology {
             return Ok(());
         }
 
-        if let (DestinationState::Draining, Some(feed)) = (&destination.state, destination.feed()) {
+        if let (DestinationState::Draining, Some(feed)) = (&destination.state, destination.follower()) {
             // The old table must not wait for the new one.
             for no in [feed, no] {
                 self.destination_mut(no)?.state = DestinationState::Open;

@@ -1,4 +1,4 @@
-//! A partitioned table whose oldest partition is dropped again and again. No row is deleted, and no ID is used twice.
+//! Two partitioned tables whose oldest partition is dropped again and again. No row is deleted, and no ID is used twice.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use super::settings::Settings;
 use super::source::Source;
 use super::table::DATABASE;
 
-const TABLE: &str = "rotated";
+/// Each table with its partitioning expression. Doris cannot select the partitions of the second one.
+const TABLES: [(&str, &str); 2] = [("rotated", "id"), ("rotated_unselected", "ABS(id)")];
 /// The IDs of one partition.
 const SPAN: u32 = 1000;
 const PARTITIONS: u32 = 3;
@@ -21,40 +22,57 @@ fn partition(number: u32) -> String {
 
 pub(super) fn create(source: &mut Source<'_>) {
     let partitions = Vec::from_iter((0..PARTITIONS).map(partition)).join(", ");
-    source.run(&format!(
-        "CREATE TABLE {DATABASE}.{TABLE} (id INT PRIMARY KEY, turn INT) PARTITION BY RANGE (id) ({partitions})"
-    ));
+    for (table, term) in TABLES {
+        source.run(&format!(
+            "CREATE TABLE {DATABASE}.{table} (id INT PRIMARY KEY, turn INT) PARTITION BY RANGE ({term}) ({partitions})"
+        ));
+    }
 }
 
 pub(super) fn route() -> String {
-    let table = format!("{DATABASE}.{TABLE}");
-    format!("[[route]]\nmatch = \"{table}\"\nto = \"up_{table}\"\n")
+    let route = |(table, _)| format!("[[route]]\nmatch = \"{DATABASE}.{table}\"\nto = \"up_{DATABASE}.{table}\"\n");
+    TABLES.map(route).concat()
 }
 
 /// Inserts a row into the newest partition, updates the oldest row, and now and then rotates.
 pub(super) fn write(source: &mut Source<'_>, rng: &mut Rng) {
-    let table = format!("{DATABASE}.{TABLE}");
     let newest = source.rotations + PARTITIONS - 1;
     let id = newest * SPAN + rng.u32(..SPAN);
-    source.attempt(&format!("INSERT IGNORE INTO {table} VALUES ({id}, 0)"));
-    source.attempt(&format!("UPDATE {table} SET turn = turn + 1 ORDER BY id LIMIT 1"));
+    let rotates = rng.u8(..40) == 0;
 
-    if rng.u8(..40) == 0 {
-        source.run(&format!("ALTER TABLE {table} ADD PARTITION ({})", partition(newest + 1)));
-        source.run(&format!("ALTER TABLE {table} DROP PARTITION p{}", source.rotations));
+    for (table, _) in TABLES {
+        let table = format!("{DATABASE}.{table}");
+        source.attempt(&format!("INSERT IGNORE INTO {table} VALUES ({id}, 0)"));
+        source.attempt(&format!("UPDATE {table} SET turn = turn + 1 ORDER BY id LIMIT 1"));
+        if rotates {
+            source.run(&format!("ALTER TABLE {table} ADD PARTITION ({})", partition(newest + 1)));
+            source.run(&format!("ALTER TABLE {table} DROP PARTITION p{}", source.rotations));
+        }
+    }
+
+    if rotates {
         source.rotations += 1;
         source.trace.count("rotations", 1);
     }
 }
 
-/// The IDs that Doris has had at rest.
 #[derive(Default)]
-pub(super) struct Rotation(BTreeSet<String>);
+pub(super) struct Rotation([Seen; 2]);
 
 impl Rotation {
-    /// The target must equal the source, and a row that Doris once had must be there once, unless drops are followed.
     pub(super) fn difference(&mut self, server: &Server, doris: &DorisSim, settings: &Settings) -> Option<String> {
-        let target = format!("up_{DATABASE}.{TABLE}");
+        self.0.iter_mut().zip(TABLES).find_map(|(seen, (table, _))| seen.difference(table, server, doris, settings))
+    }
+}
+
+/// The IDs that Doris has had at rest.
+#[derive(Default)]
+struct Seen(BTreeSet<String>);
+
+impl Seen {
+    /// The target must equal the source, and a row that Doris once had must be there once, unless drops are followed.
+    fn difference(&mut self, table: &str, server: &Server, doris: &DorisSim, settings: &Settings) -> Option<String> {
+        let target = format!("up_{DATABASE}.{table}");
         let select = |query: &str| {
             let rows = doris.sql(query).unwrap_or_default().into_iter();
             Vec::from_iter(rows.map(|row| Vec::from_iter(row.into_iter().flatten())))
@@ -63,7 +81,7 @@ impl Rotation {
         let marked = select(&format!("SELECT id, turn FROM {target} WHERE _ms_deleted_at IS NOT NULL"));
         let mut live = select(&format!("SELECT id, turn FROM {target} ORDER BY id"));
         live.retain(|row| !marked.contains(row));
-        let expected = server.sql(&format!("SELECT id, turn FROM {DATABASE}.{TABLE} ORDER BY id"));
+        let expected = server.sql(&format!("SELECT id, turn FROM {DATABASE}.{table} ORDER BY id"));
         if live != expected {
             return Some(format!("{target} has {live:?} instead of {expected:?}"));
         }
@@ -72,6 +90,13 @@ impl Rotation {
         let mut present = BTreeSet::new();
         if let Some(row) = [live, marked, moved].concat().into_iter().find(|row| !present.insert(row[0].clone())) {
             return Some(format!("{target} has the row {row:?} twice"));
+        }
+
+        // If a rebuild cannot tell which rows were dropped, it keeps the whole old table.
+        for dated in
+            doris.tables(&format!("up_{DATABASE}")).iter().filter(|it| it.starts_with(&format!("{table}_until_")))
+        {
+            present.extend(select(&format!("SELECT id FROM up_{DATABASE}.{dated}")).concat());
         }
 
         let follows = !settings.is_init() && settings.get("drops") == "follow";

@@ -70,6 +70,11 @@ fn stopped() {
 }
 
 #[test(long)]
+fn unselected_partitions() {
+    run("live,rebuilding,stopped/drop_partition_unselected/plain,history,shard,filter+mask,partitioned,atomic");
+}
+
+#[test(long)]
 fn skipped() {
     run("skipped/add_index,add_column,drop_create,truncate,swap/plain,history,shard,filter+mask");
 }

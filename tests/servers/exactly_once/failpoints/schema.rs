@@ -114,6 +114,43 @@ fn a_crash_at_every_step_of_a_schema_change() {
 }
 
 #[test]
+fn a_crash_at_every_step_of_a_drop_that_needs_a_key_log() {
+    let Some(server) = server::lease() else { return };
+    for point in [Point::AfterSchemaChange, Point::BeforeStep, Point::AfterStep] {
+        let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT) PARTITION BY RANGE (ABS(id))
+            (PARTITION a VALUES LESS THAN (10), PARTITION b VALUES LESS THAN MAXVALUE)";
+        let Some(mut rig) = Rig::create(server, &format!("hooks_key_log_{point:?}"), table) else { return };
+        rig.appends = false;
+
+        let mut dropped = Vec::new();
+        for skip in 0.. {
+            rig.source_sql(&format!("REPLACE INTO t VALUES (1, {skip}), (2, {skip}), (11, 0), (12, 0)"));
+            rig.run_well();
+            rig.source_sql(
+                "ALTER TABLE t TRUNCATE PARTITION a; INSERT INTO t VALUES (1, -1); UPDATE t SET v = -2; DELETE FROM t WHERE id = 12",
+            );
+            dropped.extend([format!("1 {skip}"), format!("2 {skip}")]);
+            dropped.sort();
+
+            let script = Arc::new(Script::default());
+            let seen_before = AtomicUsize::new(0);
+            let gate =
+                script.gate(move |seen| seen.point == point && seen_before.fetch_add(1, Ordering::SeqCst) == skip);
+            script.open(gate, Action::Die);
+            let ended = Run::scripted(&rig, RunOptions::default(), script).finish_within(Duration::from_secs(60));
+
+            rig.ends_equal(&["t"]);
+            assert_eq!(rig.query("SELECT id, v FROM up_$db.t_ms_dropped"), dropped, "{point:?} {skip}");
+            assert_eq!(rig.old_tables(&rig.up, "t"), [""; 0], "{point:?} {skip}");
+            if matches!(ended, Some(Ok(_))) {
+                assert!(skip >= if point == Point::AfterSchemaChange { 1 } else { 5 }, "{point:?} {skip}");
+                break;
+            }
+        }
+    }
+}
+
+#[test]
 fn a_broken_rule_of_schema_changes_is_noticed() {
     let Some(server) = server::lease() else { return };
     for (rule, alter, point) in [

@@ -2,6 +2,7 @@
 
 mod columns;
 mod copies;
+mod frozen;
 mod partitions;
 mod tables;
 mod waiting;

@@ -18,6 +18,9 @@ pub(crate) struct DroppedRows {
     /// If the old table of a rebuild is frozen at the statement: the columns that tell a row from a new one with its key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) compared: Vec<String>,
+    /// Whether such new rows can have arrived without row events.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) is_exchanged: bool,
 }
 
 impl TableNotes {
@@ -29,7 +32,8 @@ impl TableNotes {
 
     /// Records a statement that removes rows from the upsert target `sink`, which has yet to apply it.
     pub(crate) fn expect_drop(&mut self, sink: &QualifiedName, marker: &Marker) {
-        let new = || DroppedRows { marker: marker.clone(), is_pending: true, compared: Vec::new() };
+        let new =
+            || DroppedRows { marker: marker.clone(), is_pending: true, compared: Vec::new(), is_exchanged: false };
         self.target_mut(sink).dropped.get_or_insert_with(new);
     }
 
@@ -43,6 +47,13 @@ impl TableNotes {
     pub(crate) fn compare_dropped_rows(&mut self, sink: &QualifiedName, columns: Vec<String>) {
         if let Some(dropped) = &mut self.target_mut(sink).dropped {
             dropped.compared = columns;
+        }
+    }
+
+    /// Records that a missed drop has replaced the rows of a partition.
+    pub(crate) fn miss_exchange(&mut self, sink: &QualifiedName) {
+        if let Some(dropped) = &mut self.target_mut(sink).dropped {
+            dropped.is_exchanged = true;
         }
     }
 

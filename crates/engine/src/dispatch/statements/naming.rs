@@ -241,7 +241,7 @@ impl Dispatcher {
 
     /// Notes the first change of a new table.
     pub(in crate::dispatch) fn notice_new_rows(&mut self, name: &QualifiedName) {
-        if self.cursor.is_main() && self.topology.present_new_table(name).is_some_and(|table| !table.has_changes) {
+        if self.cursor.is_main() && self.topology.awaits_first_change(name) {
             self.events.push_back(TableEvent::NewTableWritten(name.clone()));
         }
     }

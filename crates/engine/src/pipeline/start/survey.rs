@@ -304,7 +304,7 @@ impl Survey {
         let is_due = |t: &&StoredTarget| {
             // If a history's new table is damaged, the main loop gives up the rebuild without a gap.
             let is_fed = executor.topology().destination(t.target).is_ok_and(|it| it.exact_feed().is_some());
-            !(is_fed && t.mode.is_history())
+            !(is_fed && t.mode.is_history() || self.pending.is_logger(t.target))
                 && self.continued.contains(&t.target)
                 && !(executor.is_out(t.target) || self.is_changing(t) || trusted(t.target))
         };

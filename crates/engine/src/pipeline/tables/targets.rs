@@ -113,17 +113,21 @@ pub(crate) fn output(
     let mode = destination.mode;
     let QualifiedName { database, table: visible } = destination.name.clone();
 
-    let mut mapping = table.mapping(&QualifiedName::new(&database, &visible), mode)?;
+    // A key log has the keys exactly as its upsert target stores them.
+    let logged = topology.logged_by(no);
+    let form = logged.unwrap_or(destination);
+
+    let mut mapping = table.mapping(&form.name, form.mode)?;
     if errors.is_some() {
         mapping.tolerate_faults();
     }
-    if config.shapes().has_bytewise_rows && mode.has_unique_key() && config.sink.doris().is_some() {
+    if config.shapes().has_bytewise_rows && form.mode.has_unique_key() && config.sink.doris().is_some() {
         mapping.expect_bytewise_rows();
     }
     let partition_column = mapping.partition_by().map(|(column, _)| column);
     let source = topology.source_of(no)?;
-    let recorder = errors.map(|errors| errors.recorder(source, &destination.name, partition_column));
-    if mode.has_unique_key()
+    let recorder = errors.map(|errors| errors.recorder(source, &form.name, partition_column));
+    if form.mode.has_unique_key()
         && let Some(doris) = config.sink.doris()
     {
         let has_epoch_dates = doris.on_invalid_date == config::OnInvalidDate::Epoch;
@@ -148,13 +152,16 @@ pub(crate) fn output(
             (Writer::Jsonl { encoder }, String::new())
         }
         config::Sink::Doris(doris) => {
-            let mut plan = table.plan(&mapping, &QualifiedName::new(&database, destination.loads_into()), mode)?;
+            let mut plan = match logged {
+                Some(logged) => table.key_log(&mapping, &logged.name, &visible)?,
+                None => table.plan(&mapping, &QualifiedName::new(&database, destination.loads_into()), mode)?,
+            };
             let dropped = dropped_columns(topology, no, &plan)?;
             staging = Staging::of(doris, pipeline, no, &plan, &dropped).map(Arc::new);
             plan.staged = staging.is_some();
             let options = encode_options(config);
             let auto = config.chooses_format();
-            let mut values = table.values(&mapping, mode);
+            let mut values = table.values(&mapping, form.mode);
             values.shard = table.shard(&QualifiedName::new(&database, &visible)).map(str::to_owned);
             values.bad_values = recorder.map(|it| -> SharedRecorder { it });
             let encoder = RowEncoder::new(schema, &plan, RowEncoding { options, rules: values, auto });

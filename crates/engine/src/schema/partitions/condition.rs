@@ -1,5 +1,7 @@
 //! Turns the values of partitions into a condition on the column that Doris has.
 
+use std::collections::BTreeSet;
+
 use millstream_doris_sink::internal::{DorisType, Zone, quote_name};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +15,7 @@ use crate::schema::ddl::partitions::{DAY, EPOCH_DAY, Value};
 pub(crate) struct Condition {
     pub(crate) column: String,
     pub(crate) sql: String,
-    /// Selects rows whose text the source may consider equal to one of the partitions. If there is any, `sql` is not exact.
+    /// Selects rows whose text the source may consider equal to one of the partitions. `sql` selects none of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) doubtful: Option<String>,
 }
@@ -137,18 +139,34 @@ impl StoredColumn<'_> {
         })
     }
 
-    /// Excludes the texts that differ only in case from a value of another partition. With a collation that tells them
-    /// apart, they could only be in a default partition.
-    fn is_not_elsewhere(&self, sets: &[Values], listed: &[Value]) -> String {
-        let own =
-            Vec::from_iter(sets.iter().flat_map(|set| if let Values::List { own, .. } = set { &**own } else { &[] }));
-        let others = listed.iter().filter(|value| !own.contains(value) && !own.contains(&&Value::Rest));
-        let others =
-            Vec::from_iter(others.filter_map(|value| Some(self.literal(&Operand::Text, value)?.to_lowercase())));
-        if others.is_empty() {
-            return String::new();
+    /// Extends the condition `exact` to the texts that differ only in case from a value of the `sets`. Returns it with the
+    /// condition for the texts whose partition is unknown.
+    fn with_other_cases(&self, exact: &str, sets: &[Values], listed: &[Value]) -> Option<(String, String)> {
+        let is_own = |value| sets.iter().any(|set| matches!(set, Values::List { own, .. } if own.contains(value)));
+        let mut own = BTreeSet::new();
+        let mut others = BTreeSet::new();
+        for value in listed.iter().filter(|value| **value != Value::Null) {
+            // A default partition has no literal, and could have any spelling.
+            let lowered = self.literal(&Operand::Text, value)?.to_lowercase();
+            if is_own(value) {
+                own.insert(lowered)
+            } else {
+                others.insert(lowered)
+            };
         }
-        format!(" AND LOWER({}) NOT IN ({})", quote_name(self.name), others.join(", "))
+
+        let is_unlisted = format!("NOT ({})", self.is_among(&Operand::Text, listed)?);
+        let lowered = format!("LOWER({})", quote_name(self.name));
+        let only_own = Vec::from_iter(own.difference(&others).cloned()).join(", ");
+        let clear = Vec::from_iter(own.symmetric_difference(&others).cloned()).join(", ");
+
+        let mut sql = exact.to_owned();
+        if !only_own.is_empty() {
+            sql = format!("{sql} OR ({is_unlisted} AND {lowered} IN ({only_own}))");
+        }
+        let doubtful =
+            if clear.is_empty() { is_unlisted } else { format!("{is_unlisted} AND {lowered} NOT IN ({clear})") };
+        Some((sql, doubtful))
     }
 
     const fn is_unsigned_bigint(&self) -> bool {
@@ -175,13 +193,12 @@ impl Condition {
         let each = sets.iter().map(|set| Some(format!("({})", column.is_in(&operand, set)?)));
         let sql = each.collect::<Option<Vec<_>>>()?.join(" OR ");
 
-        let doubtful = match (&operand, sets.first()?) {
-            (Operand::Text, Values::List { listed, .. }) => {
-                Some(format!("NOT ({}){}", column.is_among(&operand, listed)?, column.is_not_elsewhere(sets, listed)))
-            }
-            _ => None,
+        let name = column.name.to_owned();
+        let (Operand::Text, Values::List { listed, .. }) = (&operand, sets.first()?) else {
+            return Some(Self { column: name, sql, doubtful: None });
         };
-        Some(Self { column: column.name.to_owned(), sql, doubtful })
+        let (sql, doubtful) = column.with_other_cases(&sql, sets, listed)?;
+        Some(Self { column: name, sql, doubtful: Some(doubtful) })
     }
 }
 
@@ -225,6 +242,16 @@ mod tests {
         ] {
             assert_eq!(second("RANGE", expression, [bound, "MAXVALUE"], ty, None).as_deref(), expected, "{expression}");
         }
+    }
+
+    #[test]
+    fn a_list_of_texts_includes_other_cases_unless_another_partition_can_have_them() {
+        let of = |values| second("LIST COLUMNS", "`c`", values, DorisType::VarChar(9), None);
+        let with_cases =
+            "(c IS NOT NULL AND c IN ('Eu')) OR (NOT (c IS NOT NULL AND c IN ('us', 'Eu')) AND LOWER(c) IN ('eu'))";
+        assert_eq!(of(["'us'", "'Eu'"]).unwrap(), with_cases);
+        assert_eq!(of(["'eu'", "'Eu'"]).unwrap(), "(c IS NOT NULL AND c IN ('Eu'))");
+        assert_eq!(of(["DEFAULT", "'Eu'"]), None);
     }
 
     #[test]

@@ -80,6 +80,13 @@ fn find<'c>(columns: &'c [ExistingColumn], name: &str) -> Option<&'c ExistingCol
     columns.iter().find(|column| column.name.to_lowercase() == name.to_lowercase())
 }
 
+/// The replicas and buckets of a layout.
+pub(crate) fn plain_layout(layout: &TableLayout) -> TableLayout {
+    let mut plain = TableLayout::new(layout.replicas, layout.buckets);
+    plain.properties.extend(layout.properties.iter().filter(|(key, _)| key.starts_with("replication_")).cloned());
+    plain
+}
+
 /// Creates an upsert table beside `target`, with the replicas and buckets of its `layout`.
 async fn create_beside(
     client: &DorisClient,
@@ -90,9 +97,7 @@ async fn create_beside(
     key_columns: usize,
 ) -> Result<(), SinkError> {
     let database = target.database.to_string();
-    let mut plain = TableLayout::new(layout.replicas, layout.buckets);
-    plain.properties.extend(layout.properties.iter().filter(|(key, _)| key.starts_with("replication_")).cloned());
-    let plain = plain.replicated(&client.catalog().replication(&database).await?);
+    let plain = plain_layout(layout).replicated(&client.catalog().replication(&database).await?);
 
     let is_permanent = true;
     millstream_doris_sink::internal::report_copy(target.parts(), table, is_permanent);

@@ -85,6 +85,8 @@ pub(crate) struct Plan {
     pub(crate) lacks_values: Option<String>,
     /// Whether a history also gets the changes of rows that its snapshot has not read yet.
     pub(crate) gets_every_change: bool,
+    /// Whether the old table needs a key log, if the target is rebuilt without a feed.
+    pub(crate) needs_key_log: bool,
 }
 
 impl Plan {
@@ -103,6 +105,7 @@ impl Plan {
             needs_sweep: false,
             lacks_values: None,
             gets_every_change: false,
+            needs_key_log: false,
         }
     }
 
@@ -175,6 +178,7 @@ impl Change<'_> {
         }
         let lacks_values = if upsert { None } else { columns.lacks_values.clone() };
 
+        let needs_key_log = self.needs_key_log(target, notes);
         self.note(target, &columns, read, notes);
         self.note_leaving(target, &leaving, notes);
         if let Some(shadow) = target.shadow
@@ -218,7 +222,8 @@ impl Change<'_> {
                 Plan { done, fits, ..Plan::new(columns.steps, read) }
             }
         };
-        Ok(Plan { why, is_derived, lacks_values, needs_sweep: needs_sweep && read == Read::Refill, ..plan })
+        let needs_sweep = needs_sweep && read == Read::Refill;
+        Ok(Plan { why, is_derived, lacks_values, needs_sweep, needs_key_log, ..plan })
     }
 
     /// Plans the cut-over of an online migration, whose `shadow` table replaces the `read` of the source.

@@ -4,6 +4,8 @@ mod attempts;
 mod dropped;
 mod former;
 mod job;
+mod key_log;
+mod missing;
 mod removal;
 mod rewrite;
 mod shard;
@@ -92,8 +94,8 @@ pub(crate) struct StepJob {
     pub(crate) merged_columns: Vec<String>,
     pub(crate) shards: Vec<String>,
     pub(crate) claims: Option<Arc<Ledger>>,
-    /// The label of the target's last committed load.
-    pub(crate) last: Option<Label>,
+    /// The labels of the last committed loads of the target and of its key log.
+    pub(crate) last: Vec<Label>,
     /// If an append target also holds the history of an earlier source table: the sequence ranges of the current source
     /// table's rows.
     pub(crate) present_rows: Option<Vec<(i64, i64)>>,
@@ -238,10 +240,17 @@ impl StepJob {
         Ok(is_due && versions::ask(&self.client, &self.old_versions).await?.may_have_lost_rows())
     }
 
-    /// Whether the last load is visible. For a shard, polls for a while: other shards keep loading, so each retry would
-    /// have a newer load to wait for.
     async fn is_last_load_visible(&self) -> Result<bool, SinkError> {
-        let Some(label) = self.last else { return Ok(true) };
+        for label in &self.last {
+            if !self.is_load_visible(*label).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// For a shard, polls for a while: other shards keep loading, so each retry would have a newer load to wait for.
+    async fn is_load_visible(&self, label: Label) -> Result<bool, SinkError> {
         let polls = if self.destination.shard.is_some() { POLLS.0 } else { 1 };
         for _ in 0..polls {
             if self.client.label_status(&self.plan.database, label).await? != TxnStatus::Committed {

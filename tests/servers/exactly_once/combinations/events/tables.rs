@@ -20,6 +20,11 @@ pub(super) const EVENTS: &[Event] = &[
         partition(cell);
         keep_drops(cell);
     }),
+    // Doris cannot select the rows of these partitions.
+    source("drop_partition_unselected", drop_partition).only(can_have_partitions).after(|cell| {
+        cell.subject().options = "PARTITION BY RANGE (ABS(id)) (PARTITION low VALUES LESS THAN (100000), \
+                                  PARTITION high VALUES LESS THAN (200000), PARTITION rest VALUES LESS THAN MAXVALUE)";
+    }),
     source("drop_partition_and_rebuild", |cell| {
         // Outside strict mode, the table is read again instead of copied.
         let alter = "SET STATEMENT sql_mode = '' FOR ALTER TABLE";

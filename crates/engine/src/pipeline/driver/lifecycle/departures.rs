@@ -43,6 +43,12 @@ impl Core<'_> {
         gone: bool,
         proof: AllCommitted,
     ) -> Result<(), RunError> {
+        // A stored departure waits until the user has accepted the missing changes.
+        let topology = self.dispatcher.topology();
+        if seen.is_dropped && topology.heir_lacks_changes(name) && topology.departure(name).is_none() {
+            return self.apply(TableEvent::Departed(name.clone(), Box::new(seen.clone())));
+        }
+
         let preparer = Arc::clone(&self.preparer);
         let TablePreparer { config, case, .. } = &*preparer;
         let sequence = self.dispatcher.outputs_mut().next_seq()?;
@@ -150,7 +156,14 @@ fn inform_heir(
         *heir = Some((run.store.detached_table(&new.database, &new.table)?.unwrap_or_else(empty), Vec::new()));
     }
 
-    let Some((DetachedTable { notes, .. }, _)) = heir else { return Ok(()) };
+    let Some((DetachedTable { notes, lacks_changes, .. }, _)) = heir else { return Ok(()) };
+    // If the main cursor has passed the rename, only a record of the new name tells of its changes since.
+    let is_unwatched =
+        topology.departure(name).is_some() && !departed.is_dropped && topology.next_new_table(new).is_none();
+    let is_incomplete = departed.has_unread_changes || topology.heir_lacks_changes(name) || is_unwatched;
+    // A request for the old name has accepted the loss already.
+    *lacks_changes = is_incomplete && !topology.request(name).is_any();
+
     let sequence = run.dispatcher.outputs().sequence().upcoming().change;
     for history in histories {
         if let Some(cause) = gap(&history.sink) {
@@ -158,8 +171,7 @@ fn inform_heir(
         }
     }
     if departed.is_dropped {
-        // A request for the old name has accepted the loss already.
-        let has_unread_changes = departed.has_unread_changes && !topology.request(name).is_any();
+        let has_unread_changes = *lacks_changes;
         notes.departed =
             Some(Box::new(Departed { name: None, has_unread_changes, is_name_reused: false, ..departed.clone() }));
     }

@@ -6,6 +6,7 @@
 //! continues. Only a target whose Doris table still has to be altered holds back its rows.
 
 use millstream_binlog::ColumnType;
+use millstream_doris_sink::{Mode, TargetTable};
 
 use super::Core;
 use crate::checkpoint::Marker;
@@ -175,6 +176,7 @@ impl Core<'_> {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
                 fits: plan.fits,
+                needs_key_log: plan.needs_key_log,
                 gains_key: target.mode.is_history() && plan.read == Read::Rebuild && has_first_key,
                 sweep: plan.needs_sweep.then(|| Sweep::before(first_new(&plan))),
                 steps: plan.steps,
@@ -386,6 +388,11 @@ impl Core<'_> {
         let mut plans = Vec::new();
         for index in self.dispatcher.target_indexes(index) {
             let Some(target) = self.dispatcher.target(index) else { continue };
+            if let Some(logged) = self.dispatcher.topology().logged_by(target.no) {
+                plans.push((target.no, plan_key_log(&change, target, &logged.name, &table)));
+                continue;
+            }
+
             let has_rows = self.may_have_current_rows(target, &notes);
             let standing = Standing { has_rows, shadow: self.shadow_rows(changed, target, &table) };
             let mut plan = plan_target(&self.dispatcher, &self.preparer, &change, target, standing, &table, &mut notes);
@@ -549,6 +556,24 @@ impl ChunkScheduler {
 
 fn policy(preparer: &TablePreparer, name: &QualifiedName) -> SchemaPolicy {
     preparer.config.table_rules.schema(&name.database, &name.table, preparer.case)
+}
+
+/// A key log is never altered: it either continues or ends.
+fn plan_key_log(
+    change: &Change<'_>,
+    log: &AttachedTarget,
+    logged: &QualifiedName,
+    table: &TableSpec,
+) -> Result<Plan, String> {
+    let describe = |plan: &TargetTable| Vec::from_iter(plan.columns.iter().map(|it| (it.name.clone(), it.doris_type)));
+    let planned = table.mapping(logged, Mode::Upsert).and_then(|it| table.key_log(&it, logged, &log.table));
+
+    match (&log.writer, planned) {
+        (Writer::Doris { plan, .. }, Ok(new)) if describe(plan) == describe(&new) && change.continues_key_log() => {
+            Ok(Plan::new(Vec::new(), Read::No))
+        }
+        _ => Err("the statement changes the table's keys".to_owned()),
+    }
 }
 
 /// `has_rows` says whether the target got rows after its last truncate marker.

@@ -6,7 +6,7 @@ use super::Core;
 use super::background::Finished;
 use super::creations::members;
 use crate::checkpoint::exposure::Exposure;
-use crate::checkpoint::{Altering, MetadataKey, Step};
+use crate::checkpoint::{Altering, MetadataKey, Rebuild, Step};
 use crate::delivery::TargetNo;
 use crate::dispatch::CursorId;
 use crate::error::RunError;
@@ -17,6 +17,7 @@ use crate::schema::shape::deletion_mark;
 use crate::sink::Sink;
 use crate::sink::batch::attached_target::Writer;
 use crate::sink::doris::checks::versions::Question;
+use crate::sink::doris::dropped::plain_layout;
 use crate::sink::evolve::run::{StepEnd, StepJob, StepResult};
 use crate::sink::mapping::layout::ColumnNames;
 use crate::tasks::{Spec, StepError};
@@ -133,7 +134,7 @@ impl Core<'_> {
     /// loads of a target with rows that only Doris has are never given up.
     fn freeze_blocked_old_table(&mut self, no: TargetNo) -> Result<(), RunError> {
         let topology = self.dispatcher.topology();
-        let Some(feed) = topology.destination(no).ok().and_then(Destination::feed) else { return Ok(()) };
+        let Some(feed) = topology.destination(no).ok().and_then(Destination::follower) else { return Ok(()) };
         let Some(refused) = self.commits.refused.get(&feed) else { return Ok(()) };
         let Some(target) = self.dispatcher.target_by_number(no) else { return Ok(()) };
 
@@ -162,7 +163,7 @@ impl Core<'_> {
                 && (self.dispatcher.merge().ahead(target.group).is_none()
                     && self.dispatcher.role(target.source).is_none()
                     || self.dispatcher.catch_up_awaits_swap(target.source));
-            let feed = self.dispatcher.topology().destination(no)?.feed();
+            let feed = self.dispatcher.topology().destination(no)?.follower();
             if is_filled
                 && (feed.is_none() || !self.commits.refused.contains_key(&no))
                 && self.dispatcher.topology().may_read(no)
@@ -307,6 +308,10 @@ impl Core<'_> {
         let sink = &destination.name;
         let mut layout = self.preparer.config.layout(&source, sink, self.preparer.case);
         layout.partition = target.mapping.partition_by();
+        if topology.logged_by(no).is_some() {
+            layout = plain_layout(&layout);
+        }
+        let logger = destination.rebuild.as_ref().and_then(Rebuild::logger).and_then(|it| self.target(it).ok());
 
         let policy = topology.schema_policy(&source);
         let settings = self.preparer.config.expression_settings(&source, self.preparer.case);
@@ -354,7 +359,7 @@ impl Core<'_> {
                 old_versions: Question::of_old_table(&destination.name, self.store)?,
                 members: members(&self.dispatcher, &destination.name),
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::mapping::shaper::now())),
-                last: self.sink.last_label(target.lane()),
+                last: [target].into_iter().chain(logger).filter_map(|it| self.sink.last_label(it.lane())).collect(),
                 has_leftover: topology.has_leftover(topology.source_of(no)?),
                 has_clear_text: exposures.iter().any(|it| it.sink == *sink && !it.is_unmasked),
                 has_source_key: !table.schema.key.is_empty(),

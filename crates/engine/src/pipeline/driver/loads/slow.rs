@@ -56,7 +56,7 @@ pub(in crate::pipeline::driver) fn postpone_slow_loads(run: &mut Core<'_>) {
     // A rebuild ends when one epoch flushes its new and its old table.
     let ends_rebuild = |t: &AttachedTarget| {
         t.filled_in.saturating_add(1) == delivery.filling()
-            && (topology.is_feed(t.no) || topology.destination(t.no).is_ok_and(|it| it.feed().is_some()))
+            && (topology.is_feed(t.no) || topology.destination(t.no).is_ok_and(|it| it.follower().is_some()))
     };
     let mirrors = mirrors.into_iter().filter_map(|no| dispatcher.target_by_number(no));
     let targets = loads.into_iter().filter_map(|load| dispatcher.target_of(load)).chain(mirrors);

@@ -23,6 +23,10 @@ impl StepJob {
         self.destination.rebuild.iter().flat_map(|rebuild| &rebuild.earlier).map(|leftover| &leftover.table)
     }
 
+    fn key_log_name(&self) -> Option<QualifiedName> {
+        Some(QualifiedName::new(&self.plan.database, &self.key_log()?.table))
+    }
+
     /// Frees their space early, if the table has neither partitions nor marks.
     pub(super) async fn drop_unneeded_attempts(&self) -> Result<(), SinkError> {
         let is_needed = self.notes.partitions.is_some() || !self.notes.keeps_no_rows(self.plan.mode);
@@ -47,9 +51,12 @@ impl StepJob {
         Ok(())
     }
 
-    /// Removes them before the swap. One that may have rows which exist nowhere else stays, and gets a dated name later.
+    /// Removes them and the key log before the swap. One that may have rows which exist nowhere else stays, and gets a dated name later.
     pub(super) async fn supersede_earlier_attempts(&self, has_moved_rows: bool) -> Result<(), SinkError> {
         let Some(permit) = permit() else { return Ok(()) };
+        if let Some(log) = self.key_log_name() {
+            supersede(&self.client, &log, &self.plan.table, permit).await?;
+        }
         if self.target_notes().missed_drop().is_some() && !has_moved_rows || self.notes.keeps_rows {
             return Ok(());
         }
@@ -69,7 +76,7 @@ impl StepJob {
     pub(super) async fn restore_new_name(&self) -> Result<(), SinkError> {
         let Some(SwapProof::Partitions { new: new @ Some(_), .. }) = self.change.proof else { return Ok(()) };
         let Some(permit) = permit() else { return Ok(()) };
-        for table in self.earlier_attempts() {
+        for table in self.earlier_attempts().chain(&self.key_log_name()) {
             if self.last_partition_id(&table.table).await? == new {
                 supersede(&self.client, table, &self.plan.table, permit).await?;
             }

@@ -7,13 +7,11 @@ use super::StepJob;
 use crate::checkpoint::{Marker, Step};
 use crate::clock::unix_seconds;
 use crate::config::Drops;
-use crate::error::chain;
 use crate::schema::ddl::partitions::DAY;
 use crate::schema::partitions::condition::Condition;
 use crate::schema::shape::DELETED_AT;
-use crate::sink::doris::copy::ROWS_PER_COPY;
 use crate::sink::doris::dropped::columns::DroppedColumns;
-use crate::sink::doris::dropped::{DroppedRows, add_marks, key_hash, obstacle};
+use crate::sink::doris::dropped::{DroppedRows, key_hash, obstacle};
 use crate::sink::doris::empty::drop_older_scratch;
 use crate::sink::evolve::columns::is_same_kind;
 use crate::sink::evolve::fit::ExtraColumns;
@@ -24,20 +22,19 @@ fn type_of(table: &ExistingTable, column: &str) -> Option<DorisType> {
     DorisType::parse(&table.columns.iter().find(|it| it.name == column)?.type_text)
 }
 
-fn is_mirror(table: &ExistingTable) -> bool {
-    table.keys.iter().any(|key| key == ROW_ID)
-}
-
-fn prints_alike(old: &ExistingTable, new: &ExistingTable, column: &str) -> bool {
+pub(super) fn prints_alike(old: &ExistingTable, new: &ExistingTable, column: &str) -> bool {
     match (type_of(old, column), type_of(new, column)) {
         (Some(was), Some(now)) => was == now || was.fits_described("largeint") && now.fits_described("largeint"),
         _ => false,
     }
 }
 
-/// Whether a row has the same [`key_hash`] in both tables.
-fn has_same_keys(old: &ExistingTable, new: &ExistingTable) -> bool {
-    old.keys == new.keys && !is_mirror(old) && old.keys.iter().all(|key| prints_alike(old, new, key))
+/// The condition for the rows of an `earlier` table that a `new` one with another key lacks. `None` if they have the same
+/// key, which makes a second copy harmless, or if no key identifies a row in both.
+fn is_not_in(earlier: &ExistingTable, new: &ExistingTable, new_rows: RowSet<'_>) -> Option<String> {
+    let is_shared = |keys: &&Vec<String>| keys.iter().all(|key| key != ROW_ID && prints_alike(earlier, new, key));
+    let key = key_hash([&new.keys, &earlier.keys].into_iter().find(is_shared)?);
+    (earlier.keys != new.keys).then(|| format!("{key} NOT IN (SELECT {key} FROM {})", new_rows.sql()))
 }
 
 impl StepJob {
@@ -46,7 +43,7 @@ impl StepJob {
         if self.mark.is_some() { Drops::Keep } else { self.drops.unwrap_or(Drops::Keep) }
     }
 
-    fn dropped_rows(&self, marker: &Marker) -> DroppedRows<'_> {
+    pub(super) fn dropped_rows(&self, marker: &Marker) -> DroppedRows<'_> {
         DroppedRows {
             client: &self.client,
             target: &self.destination.name,
@@ -80,17 +77,17 @@ impl StepJob {
     }
 
     /// The rows of a table that came from the source. Those from before the pipeline stay as they are.
-    fn replicated_rows<'t>(&'t self, table: &'t str) -> RowSet<'t> {
+    pub(super) fn replicated_rows<'t>(&'t self, table: &'t str) -> RowSet<'t> {
         let rows = RowSet::new((&self.plan.database, table), Mode::Upsert, self.destination.shard.as_deref());
         if self.mark.is_some() { rows } else { rows.after(self.notes.kept_up_to()) }
     }
 
-    async fn describe(&self, table: &str) -> Result<Option<ExistingTable>, SinkError> {
+    pub(super) async fn describe(&self, table: &str) -> Result<Option<ExistingTable>, SinkError> {
         self.client.catalog().describe_table(&self.plan.database, table).await
     }
 
     /// The tables that a rebuild replaces, oldest first.
-    fn replaced_tables(&self) -> Vec<&str> {
+    pub(super) fn replaced_tables(&self) -> Vec<&str> {
         let old = self.destination.rebuild.as_ref().map(|_| &*self.destination.name.table);
         old.into_iter().chain(self.earlier_attempts().map(|name| &*name.table)).collect()
     }
@@ -102,21 +99,23 @@ impl StepJob {
             && notes.reloaded_columns.is_none()
     }
 
-    /// Whether `condition` selects exactly the rows of its partitions in a table.
-    async fn is_exact(
-        &self,
-        condition: &Condition,
-        table: &ExistingTable,
-        rows: RowSet<'_>,
-    ) -> Result<bool, SinkError> {
+    /// Whether a table has the column of `condition`, with the type that it expects.
+    fn fits(&self, condition: &Condition, table: &ExistingTable) -> bool {
         let planned = self.plan.columns.iter().find(|column| column.name == condition.column);
         let types = planned.map(|column| column.doris_type).zip(type_of(table, &condition.column));
-        if !types.is_some_and(|(planned, found)| planned == found || is_same_kind(planned, found)) {
-            return Ok(false);
-        }
+        types.is_some_and(|(planned, found)| planned == found || is_same_kind(planned, found))
+    }
 
-        let Some(doubtful) = DroppedRows::unmarked(table, condition.doubtful.as_deref()) else { return Ok(true) };
-        Ok(condition.doubtful.is_none() || !self.client.sql().has_any(rows.matching(&doubtful)).await?)
+    /// The condition for the `rows` whose partition is unknown, if there are any.
+    async fn doubtful_rows(
+        &self,
+        condition: Option<&Condition>,
+        table: &ExistingTable,
+        rows: RowSet<'_>,
+    ) -> Result<Option<String>, SinkError> {
+        let Some(doubtful) = condition.and_then(|it| it.doubtful.as_deref()) else { return Ok(None) };
+        let Some(doubtful) = DroppedRows::unmarked(table, Some(doubtful)) else { return Ok(None) };
+        Ok(self.client.sql().has_any(rows.matching(&doubtful)).await?.then_some(doubtful))
     }
 
     pub(super) async fn append_deletes(
@@ -131,7 +130,9 @@ impl StepJob {
         // Without a key, nothing tells which of several equal rows an earlier delete has ended.
         let is_deleted = format!("({}) AND `_ms_op` = 'd'", condition.sql);
         let is_ambiguous = key.is_empty() && self.client.sql().has_any(rows.matching(&is_deleted)).await?;
-        if is_ambiguous || !self.is_exact(condition, &table, rows).await? {
+        let is_exact =
+            self.fits(condition, &table) && self.doubtful_rows(Some(condition), &table, rows).await?.is_none();
+        if is_ambiguous || !is_exact {
             return Ok(Outcome::NeedsRefill);
         }
 
@@ -139,6 +140,32 @@ impl StepJob {
         let deletes = (marker.sequence, time);
         self.client.sql().append_deletes(rows.matching(&condition.sql), key, &table.columns, deletes).await?;
         Ok(Outcome::Done)
+    }
+
+    /// The conditions for the rows of a table that a rebuild has `frozen`, without those that have since been deleted, or
+    /// copied under another key. `partition` selects the rows that the statement drops.
+    async fn is_last_version(
+        &self,
+        name: &str,
+        frozen: &ExistingTable,
+        marker: &Marker,
+        partition: Option<&str>,
+    ) -> Result<Vec<String>, SinkError> {
+        let mut conditions = Vec::new();
+        if let Some(new) = self.describe(&self.plan.table).await? {
+            let rows = self.rows();
+            conditions.extend(is_not_in(frozen, &new, partition.map_or(rows, |sql| rows.matching(sql))));
+        }
+
+        // After a drop that is still to be found, a deleted row may be a later one with the same key.
+        if let Some(log) = self.find_key_log().await?
+            && let Some(mut changes) = log.missed_by(name, frozen)
+            && self.target_notes().missed_drop().is_none()
+        {
+            changes.rows = changes.rows.up_to(Some(marker.sequence));
+            conditions.push(changes.is_not_deleted_last());
+        }
+        Ok(conditions)
     }
 
     pub(super) async fn move_rows(&self, marker: &Marker, condition: Option<&Condition>) -> Result<Outcome, SinkError> {
@@ -165,23 +192,31 @@ impl StepJob {
             }
 
             let rows = self.replicated_rows(name).up_to(Some(marker.sequence));
-            if let Some(condition) = condition
-                && !self.is_exact(condition, &table, rows).await?
-            {
-                // The refill that finds them would overwrite those whose keys the source has used again.
-                if let (Some(doubtful), false) = (&condition.doubtful, has_feed) {
-                    let suspects = DroppedRows::unmarked(&table, Some(&format!("{} OR {doubtful}", condition.sql)));
-                    dropped.save(&table, suspects.as_ref().map_or(rows, |sql| rows.matching(sql))).await?;
-                }
+            if condition.is_some_and(|condition| !self.fits(condition, &table)) {
                 is_complete = false;
                 continue;
+            }
+
+            if let Some(doubtful) = self.doubtful_rows(condition, &table, rows).await? {
+                is_complete = false;
+                // The refill that finds the dropped ones would overwrite those whose keys the source has used again.
+                if dropped.drops == Drops::Move && !has_feed && self.has_source_key {
+                    let Some(dated) = &self.change.keep_as else { return Ok(Outcome::NeedsDatedTable) };
+                    let names = Vec::from_iter(table.columns.iter().map(|column| column.name.clone()));
+                    self.dropped_columns(&table, &names).save(rows.matching(&doubtful), dated).await?;
+                }
             }
 
             // No key tells that two tables of a mirror have the same row, so only the most complete one is copied.
             let is_complete_table =
                 if self.is_filled || self.destination.rebuild.is_none() { name == own } else { is_old };
             if !has_feed && (self.has_source_key || is_complete_table) {
-                let unmarked = DroppedRows::unmarked(&table, sql);
+                let mut conditions = Vec::from_iter(sql.map(|sql| format!("({sql})")));
+                if name != own {
+                    conditions.extend(self.is_last_version(name, &table, marker, sql).await?);
+                }
+                let wanted = conditions.into_iter().reduce(|a, b| format!("{a} AND {b}"));
+                let unmarked = DroppedRows::unmarked(&table, wanted.as_deref());
                 dropped.save(&table, unmarked.as_ref().map_or(rows, |sql| rows.matching(sql))).await?;
             }
             selected.push((table, rows));
@@ -192,88 +227,6 @@ impl StepJob {
             tracing::debug!(table = %self.destination.name, rows, "removed or marked the rows of a partition");
         }
         Ok(if is_complete { Outcome::Done } else { Outcome::DoneInPart })
-    }
-
-    /// Turns a permanent error into `false`. The caller then keeps the rows in a dated table.
-    fn or_dated_table(&self, moved: Result<bool, SinkError>) -> Result<bool, SinkError> {
-        match moved {
-            Err(e) if !e.is_retryable() && !e.is_auth() => {
-                let reason = chain(&e);
-                tracing::warn!(table = %self.destination.name, reason, "cannot move dropped rows; using a dated table");
-                Ok(false)
-            }
-            other => other,
-        }
-    }
-
-    /// After a missed drop, takes out the `stale` rows of a sweep. Returns whether it has.
-    pub(super) async fn move_stale_rows(&self, stale: RowSet<'_>) -> Result<bool, SinkError> {
-        let notes = self.target_notes();
-        let Some(marker) = notes.missed_drop() else { return Ok(false) };
-        let is_foreign = notes.is_outdated || notes.is_taken_over() || notes.is_of_dropped_table;
-        let Some(table) = self.describe(stale.table).await? else { return Ok(false) };
-        if is_foreign || self.change.keep_as.is_some() {
-            return Ok(false);
-        }
-
-        let rows = self.replicated_rows(stale.table).up_to(stale.up_to);
-        self.or_dated_table(self.dropped_rows(marker).take_out(&table, rows, None).await.map(|_| true))
-    }
-
-    /// After a missed drop, takes the rows that the `new` table lacks out of the tables that it replaces. Returns
-    /// whether it has.
-    pub(super) async fn move_missing_rows(&self, new: &ExistingTable) -> Result<bool, SinkError> {
-        let Some(marker) = self.target_notes().missed_drop() else { return Ok(false) };
-        let notes = self.target_notes();
-        if notes.is_outdated || notes.awaits_replacement || notes.is_unprepared || notes.is_of_dropped_table {
-            return Ok(false);
-        }
-
-        let mut tables = Vec::new();
-        for name in self.replaced_tables() {
-            tables.extend(self.describe(name).await?.map(|table| (name, table)));
-        }
-        if !tables.iter().all(|(_, table)| table.sequence_type.is_some() && has_same_keys(table, new)) {
-            return Ok(false);
-        }
-
-        // The copy of marked rows begins only afterwards.
-        let is_done = self.change.carried.is_some() || !self.change.copied_key.is_empty();
-        if is_done {
-            return Ok(true);
-        }
-        self.or_dated_table(self.take_out_missing(&self.dropped_rows(marker), &tables, new).await.map(|()| true))
-    }
-
-    /// Works in ranges of keys, so that Doris joins only a bounded number of them.
-    async fn take_out_missing(
-        &self,
-        dropped: &DroppedRows<'_>,
-        tables: &[(&str, ExistingTable)],
-        new: &ExistingTable,
-    ) -> Result<(), SinkError> {
-        if dropped.drops == Drops::Keep {
-            add_marks(&self.client, (&self.plan.database, &self.plan.table)).await?;
-        }
-
-        for (name, table) in tables {
-            let rows = self.replicated_rows(name);
-            let compared = self.target_notes().dropped.iter().flat_map(|dropped| &dropped.compared);
-            let compared = Vec::from_iter(compared.filter(|column| prints_alike(table, new, column)).cloned());
-            let key = key_hash(&[&*table.keys, &compared].concat());
-            // Each table may have another row with the same key, since each further drop restarts the rebuild.
-            let dropped = DroppedRows { compared: &compared, ..*dropped };
-
-            let mut after = Some(Vec::new());
-            while let Some(last) = after {
-                let range = self.client.sql().key_range(rows, &table.columns, &last, ROWS_PER_COPY).await?;
-                let within = range.condition.as_deref();
-                let is_missing = format!("{key} NOT IN (SELECT {key} FROM {})", self.rows().within(within).sql());
-                dropped.take_out(table, rows.within(within), Some(&is_missing)).await?;
-                after = range.end;
-            }
-        }
-        Ok(())
     }
 
     fn dropped_columns<'t>(&'t self, table: &'t ExistingTable, names: &'t [String]) -> DroppedColumns<'t> {

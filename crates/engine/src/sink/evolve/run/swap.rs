@@ -152,8 +152,11 @@ impl StepJob {
         let mut archive = Archive::NONE;
         let mut has_own_values = false;
         let mut saved_columns = None;
-        let has_moved = Box::pin(self.move_missing_rows(new)).await?;
-        let new = &client.catalog().describe_table(database, &self.plan.table).await?.unwrap_or_else(|| new.clone());
+        let has_moved = self.change.has_moved_rows;
+        let has_copied = self.change.carried.is_some() || !self.change.copied_key.is_empty();
+        if !has_moved && !has_copied && Box::pin(self.move_missing_rows(new)).await? {
+            return Ok(Some(Outcome::MovedRows));
+        }
         if let Some(old) = client.catalog().describe_table(database, visible).await? {
             let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes, &self.destination.name);
             // A user may have added a column while the new table was filled.
