@@ -332,6 +332,9 @@ pub(crate) struct Rebuild {
     /// before this attempt has read them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) earlier: Vec<Leftover>,
+    /// For each frozen table, the renames of columns that it has missed, as (old, new) and oldest first.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) missed_renames: BTreeMap<String, Vec<(String, String)>>,
 }
 
 /// A stored target that has no route. It keeps the old table of a [`Rebuild`] current.

@@ -14,6 +14,7 @@ use super::resumption::{Resumption, marker_before, note_reload, note_replaced_hi
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use crate::checkpoint::Trigger;
+use crate::checkpoint::new_table::EarlierRows;
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DetachedTable, NotFollowed, Step, TableUpdate, TableWrite};
 use crate::config::{Drops, Reread};
@@ -526,6 +527,9 @@ impl Topology {
             if let Some((table, beginning)) = new_table {
                 if self.begin_target(table, beginning, &mut destination, &mut notes) {
                     complete.push(no);
+                } else if matches!(table.rows, EarlierRows::InDoris(_)) && mode.has_unique_key() && !is_scanned {
+                    // Its former target has the earlier rows, so a drop during the snapshot need not lose any.
+                    continued.push(no);
                 }
                 if matches!(beginning.of(&destination.name), Begins::AsRenamed(_) | Begins::WithCopy(_)) {
                     lasts.insert(0, (no, Some(barrier.sequence.change.saturating_sub(1))));

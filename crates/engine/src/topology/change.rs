@@ -137,7 +137,10 @@ impl Topology {
             rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
             (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
             rebuild.key_log = key_log;
-            rebuild.last_own = earlier.and_then(|earlier| earlier.last_own);
+            if let Some(earlier) = earlier {
+                rebuild.last_own = earlier.last_own;
+                rebuild.missed_renames = earlier.missed_renames;
+            }
         }
 
         *self.destination_mut(no)? = destination;
@@ -455,6 +458,9 @@ impl Topology {
                     return self.end_sweep(no, context.now);
                 }
 
+                if let Some(Step::Rename { name, to }) = change.step() {
+                    self.note_missed_rename(no, name, to)?;
+                }
                 if change.step().is_some_and(Step::is_conversion) {
                     let table = self.destination(no)?.name.clone();
                     self.source_mut(&name)?.notes.target_mut(&table).is_outdated = false;

@@ -174,7 +174,8 @@ impl Topology {
         }
 
         let marker = marker_before(sequence.saturating_add(1), context.now);
-        self.destination_mut(no)?.alter(vec![Step::MarkScan(marker)], Trigger::other("a full table scan"));
+        self.destination_mut(no)?
+            .alter(vec![Step::MarkScan(marker)], Trigger::other("the truncate marker of a full table scan"));
         self.store_and_advance(no)
     }
 

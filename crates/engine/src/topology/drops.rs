@@ -9,6 +9,8 @@
 
 use std::collections::BTreeMap;
 
+use millstream_doris_sink::Mode;
+
 use super::cause::RebuildCause;
 use super::feed::Feeding;
 use super::{Barrier, Context, Destination, DestinationState, SourceTable, Topology};
@@ -18,6 +20,7 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::notice::NoticeKind;
+use crate::schema::hidden::has_column_name;
 use crate::schema::partitions::{PartitionStatement, Partitions};
 
 const SETTLING: &str = "the removal of dropped data";
@@ -90,6 +93,21 @@ impl Topology {
             if !behind.contains(sink) {
                 target.dropped.take_if(|dropped| dropped.is_pending);
             }
+        }
+        Ok(())
+    }
+
+    /// Records that a column of a rebuild's new table has another name than in the frozen tables.
+    pub(super) fn note_missed_rename(&mut self, no: TargetNo, old: &str, new: &str) -> Result<(), RunError> {
+        // They have a dropped column under this name.
+        if has_column_name(old, self.target_notes(no)?.kept.of(Mode::Upsert)) {
+            return Ok(());
+        }
+
+        let Destination { name, rebuild: Some(rebuild), .. } = self.destination_mut(no)? else { return Ok(()) };
+        let old_table = rebuild.feed.is_none().then_some(&*name);
+        for frozen in rebuild.earlier.iter().map(|attempt| &attempt.table).chain(old_table) {
+            rebuild.missed_renames.entry(frozen.table.to_string()).or_default().push((old.to_owned(), new.to_owned()));
         }
         Ok(())
     }

@@ -151,3 +151,34 @@ fn texts_of_other_partitions_are_not_saved() {
     assert_eq!(select_dated(&rig, "k", "listed"), ["\u{e4}sia, \u{fc}s"]);
     assert_eq!(select_dated(&rig, "k", "rest"), [""; 0]);
 }
+
+#[test]
+fn rows_are_saved_under_the_column_names_that_the_old_table_has_missed() {
+    let Some(rig) = fixture("frozen_columns", &unselectable("id")) else { return };
+    rig.source_sql("UPDATE t SET k = 'k'");
+    begin_rebuild(&rig);
+    rig.source_sql(
+        "ALTER TABLE t RENAME COLUMN v TO x; ALTER TABLE t RENAME COLUMN k TO v; ALTER TABLE t ADD k INT DEFAULT 7",
+    );
+    finish_rebuild(&rig);
+    assert_eq!(select(&rig, "id, x, v", "t_ms_dropped"), "1 0 k, 2 0 k, 3 0 k, 4 0 k");
+
+    rig.source_sql("DELETE FROM t WHERE id IN (1, 2); ALTER TABLE t TRUNCATE PARTITION a");
+    rig.catch_up(&[]);
+    assert_eq!(select(&rig, "x, k", "t_ms_dropped WHERE id = 3"), "0 NULL, 1 7");
+}
+
+#[test]
+fn a_table_that_is_renamed_during_its_rebuild_loses_no_change_to_the_next_drop() {
+    let Some(rig) = fixture("frozen_renamed", &unselectable("id")) else { return };
+    begin_rebuild(&rig);
+    rig.source_sql("RENAME TABLE t TO u; INSERT INTO u (id, v) VALUES (21, 5)");
+    rig.until("the new target", || tables(&rig).contains(&"u".to_owned()));
+    rig.source_sql("UPDATE u SET v = 6 WHERE id = 15; ALTER TABLE u DROP PARTITION b");
+    rig.until("the rebuild", || rig.engine_log().contains("DROP PARTITION b"));
+    finish_rebuild(&rig);
+
+    rig.assert_tables_equal(&["u"]);
+    assert_eq!(select(&rig, "id, v", "u_ms_dropped"), "15 6, 21 5");
+    assert_eq!(select(&rig, "id", "t"), "1, 11, 12, 13, 14, 15, 2, 3, 4");
+}

@@ -312,7 +312,8 @@ async fn rescue(preparer: &TablePreparer, client: &DorisClient, removal: &Remova
 
     let Some(found) = found else { return Ok(()) };
     let layout = &config.layout(source, table, *case);
-    let dropped = DroppedRows { client, target: table, layout, drops, number, time: &removal.mark, compared: &[] };
+    let dropped =
+        DroppedRows { client, target: table, layout, drops, number, time: &removal.mark, compared: &[], renames: None };
     let rows = dropped.take_out(&found, RowSet::new(table.parts(), Mode::Upsert, shard), None).await.map_err(failed)?;
     let done = if drops == Drops::Keep { "marked" } else { "moved" };
     tracing::info!(%table, shard, rows, "{done} the rows of a table that the source no longer has");

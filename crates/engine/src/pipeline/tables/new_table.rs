@@ -91,7 +91,9 @@ impl TablePreparer {
         let needs_changes = is_known
             && (policy.marks_truncates || !table.needs_full_scan())
             && (routes.iter().any(|(_, mode)| mode.is_history()) || self.config.keeps_deleted(&new.name, self.case));
-        if targets.iter().all(is_read) && !needs_changes {
+        // So do the rows of a partition that is dropped before the snapshot has read them.
+        let may_lose_rows = matches!(&new.rows, EarlierRows::InDoris(former) if former.notes.partitions.is_some());
+        if targets.iter().all(is_read) && !needs_changes && !may_lose_rows {
             if !new.is_in_catalog() {
                 return Err(needs_snapshot("Doris does not have its earlier rows"));
             }

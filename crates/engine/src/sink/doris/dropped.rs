@@ -5,6 +5,7 @@
 
 pub(crate) mod columns;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use millstream_doris_sink::internal::{
@@ -46,6 +47,8 @@ pub(crate) struct DroppedRows<'a> {
     pub(crate) time: &'a str,
     /// The columns that tell rows with the same key apart, if this stands for several drops.
     pub(crate) compared: &'a [String],
+    /// The renames of columns that some tables have missed; see `Rebuild::missed_renames`.
+    pub(crate) renames: Option<&'a BTreeMap<String, Vec<(String, String)>>>,
 }
 
 /// Why a target's data may not be copied until the user has set `drops`, if there is a reason.
@@ -182,8 +185,8 @@ impl DroppedRows<'_> {
         }
 
         let name = dropped_name(&self.target.table);
-        let columns = Vec::from_iter(table.columns.iter().filter(|column| column.name != DELETED_AT));
-        self.prepare(&name, &columns).await?;
+        let columns = self.present_columns(rows.table, table);
+        self.prepare(&name, &Vec::from_iter(columns.iter().map(|(_, column)| column))).await?;
 
         let number = self.number.to_string();
         let key = key_hash(&[&table.keys, self.compared].concat());
@@ -192,7 +195,7 @@ impl DroppedRows<'_> {
             (KEY, Copied::Computed(&key)),
             (DROPPED_AT, Copied::Text(self.time)),
         ];
-        values.extend(columns.iter().map(|column| (&*column.name, Copied::Column(&column.name))));
+        values.extend(columns.iter().map(|(stored, column)| (&*column.name, Copied::Column(stored))));
 
         let mut copied = None;
         loop {
@@ -205,6 +208,21 @@ impl DroppedRows<'_> {
         let is_of_drop = format!("{DROP} = {number}");
         confirm(self.client, RowSet::new((rows.database, &name), Mode::Upsert, rows.shard).matching(&is_of_drop), count)
             .await
+    }
+
+    /// The columns to copy under their present names, each with its name in the table.
+    fn present_columns<'t>(&self, name: &str, table: &'t ExistingTable) -> Vec<(&'t str, ExistingColumn)> {
+        let copied = table.columns.iter().filter(|column| column.name != DELETED_AT);
+        let mut columns = Vec::from_iter(copied.map(|column| (&*column.name, column.clone())));
+
+        for (old, new) in self.renames.and_then(|all| all.get(name)).into_iter().flatten() {
+            // The source has dropped that one, and the swap saves it.
+            columns.retain(|(_, column)| column.name == *old || column.name.to_lowercase() != new.to_lowercase());
+            if let Some((_, column)) = columns.iter_mut().find(|(_, column)| column.name == *old) {
+                column.name.clone_from(new);
+            }
+        }
+        columns
     }
 
     /// Creates the dropped table, or adapts it to these columns.

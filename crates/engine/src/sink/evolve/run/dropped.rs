@@ -51,6 +51,7 @@ impl StepJob {
             drops: self.drops_of_rows(),
             number: marker.sequence,
             compared: &[],
+            renames: self.destination.rebuild.as_ref().map(|rebuild| &rebuild.missed_renames),
             time: self.marker_time.as_deref().unwrap_or_default(),
         }
     }
