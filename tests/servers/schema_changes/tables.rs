@@ -83,9 +83,11 @@ fn a_table_that_comes_back_ends_equal() {
 
 #[test]
 fn an_interrupted_full_scan_keeps_the_history_of_the_table_before() {
-    for mut rig in rigs("sc_history", &(plain(&["other"]) + "CREATE TABLE t (id INT); INSERT INTO t VALUES (1)")) {
-        rig.source_sql("GRANT LOCK TABLES ON sc_history.* TO repl@'%'");
-        rig.top = "[[table]]\nmatch = \"*.t\"\nmode = \"append\"".to_owned();
+    let tables = plain(&["other"]) + "CREATE TABLE t (id INT); INSERT INTO t VALUES (1)";
+    let with_markers = rigs("sc_history", &tables).map(|rig| (rig, true));
+    for (mut rig, has_markers) in with_markers.chain(rigs("sc_plain_log", &tables).map(|rig| (rig, false))) {
+        rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl@'%'");
+        rig.top = format!("schema.truncate_markers = {has_markers}\n[[table]]\nmatch = \"*.t\"\nmode = \"append\"");
         rig.snapshot = "chunk_rows = 10\nrows_per_second = 20".to_owned();
         let mut engine = rig.start();
         rig.wait_for_rows(&mut engine, &rig.log, "t", 1);
@@ -94,12 +96,21 @@ fn an_interrupted_full_scan_keeps_the_history_of_the_table_before() {
             "t",
             &format!("CREATE TABLE t (id INT) SELECT 3 AS id{}", " UNION ALL SELECT 3".repeat(999)),
         );
-        rig.wait_for_rows(&mut engine, &rig.log, "t", 3);
+        rig.wait_for_rows(&mut engine, &rig.log, "t", 4);
         engine.kill9().unwrap();
         rig.snapshot.clear();
-        assert_says(&rig.ends_equal(&[]).stderr, &["emptied the table, except for the history"]);
-        assert_eq!(rig.history("t"), format!("r1 c2 t{}", " r3".repeat(1000)));
-        rig.succeeds(&["resync", "--truncate", "sc_history.t"]);
+
+        let log = rig.ends_equal(&[]).stderr;
+        let history = rig.history("t");
+        let scanned = " r3".repeat(1000);
+        if has_markers {
+            assert!(history.starts_with("r1 c2 t r3") && history.ends_with(&format!("r3 t{scanned}")), "{history}");
+        } else {
+            assert_says(&log, &["emptied the table, except for the history"]);
+            assert_eq!(history, format!("r1 c2{scanned}"));
+        }
+
+        rig.expect("resync --truncate $db.t", 0, "");
         rig.ends_equal(&[]);
         assert_eq!(rig.row_count(&rig.log, "t"), 1000);
     }
