@@ -109,7 +109,9 @@ impl Dispatcher {
         }
 
         let first = self.scan_blocks.take(id, count);
-        if let (None, Some(&table)) = (first, self.table_of.get(&id)) {
+        if first.is_none()
+            && let Some(&table) = self.table_of.get(&id)
+        {
             let text = "a full table scan for a history can have at most 17 billion rows. Add a primary key";
             self.fail_table(table, StopReason::TableRefused, text);
         }

@@ -139,9 +139,9 @@ impl StoredColumn<'_> {
         })
     }
 
-    /// Extends the condition `exact` to the texts that differ only in case from a value of the `sets`. Returns it with the
-    /// condition for the texts whose partition is unknown.
-    fn with_other_cases(&self, exact: &str, sets: &[Values], listed: &[Value]) -> Option<(String, String)> {
+    /// Extends the condition `exact` to the texts that differ only in case from a value of the `sets`. Texts
+    /// whose partition is still unknown become its doubtful rows.
+    fn with_other_cases(&self, exact: Condition, sets: &[Values], listed: &[Value]) -> Option<Condition> {
         let is_own = |value| sets.iter().any(|set| matches!(set, Values::List { own, .. } if own.contains(value)));
         let mut own = BTreeSet::new();
         let mut others = BTreeSet::new();
@@ -160,13 +160,13 @@ impl StoredColumn<'_> {
         let only_own = Vec::from_iter(own.difference(&others).cloned()).join(", ");
         let clear = Vec::from_iter(own.symmetric_difference(&others).cloned()).join(", ");
 
-        let mut sql = exact.to_owned();
+        let mut sql = exact.sql;
         if !only_own.is_empty() {
             sql = format!("{sql} OR ({is_unlisted} AND {lowered} IN ({only_own}))");
         }
         let doubtful =
             if clear.is_empty() { is_unlisted } else { format!("{is_unlisted} AND {lowered} NOT IN ({clear})") };
-        Some((sql, doubtful))
+        Some(Condition { column: exact.column, sql, doubtful: Some(doubtful) })
     }
 
     const fn is_unsigned_bigint(&self) -> bool {
@@ -193,12 +193,13 @@ impl Condition {
         let each = sets.iter().map(|set| Some(format!("({})", column.is_in(&operand, set)?)));
         let sql = each.collect::<Option<Vec<_>>>()?.join(" OR ");
 
-        let name = column.name.to_owned();
-        let (Operand::Text, Values::List { listed, .. }) = (&operand, sets.first()?) else {
-            return Some(Self { column: name, sql, doubtful: None });
-        };
-        let (sql, doubtful) = column.with_other_cases(&sql, sets, listed)?;
-        Some(Self { column: name, sql, doubtful: Some(doubtful) })
+        let exact = Self { column: column.name.to_owned(), sql, doubtful: None };
+        if matches!(operand, Operand::Text)
+            && let Values::List { listed, .. } = sets.first()?
+        {
+            return column.with_other_cases(exact, sets, listed);
+        }
+        Some(exact)
     }
 }
 

@@ -301,7 +301,8 @@ impl Driver<'_> {
             let has_room = self.core.chunks.full_scans.reading.get(at).is_some_and(|it| self.has_room_for(it, now));
             let Some(reading) = self.core.chunks.full_scans.reading.get_mut(at) else { break };
             let is_due = !ahead.contains(&reading.id) && self.core.dispatcher.may_emit_scan_rows(reading.id);
-            let (Some(hw), true) = (&reading.hw, is_due) else {
+            let due_at = if is_due { reading.hw.as_ref() } else { None };
+            let Some(hw) = due_at else {
                 at = at.saturating_add(1);
                 continue;
             };
