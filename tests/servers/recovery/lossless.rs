@@ -269,6 +269,6 @@ fn the_unread_changes_of_a_renamed_shard_are_reported_at_its_drop() {
         rig.follow(&rig.expect("status --exit-code", 3, "were not read"), "resync");
 
         rig.until("the move", || rig.row_count(&rig.up, "t") == 0);
-        assert_eq!(rig.query("SELECT id FROM up_$db.t_ms_dropped"), ["1", "2"], "{statements}");
+        assert_eq!(rig.query("SELECT id, _ms_may_be_deleted FROM up_$db.t_ms_dropped"), ["1 1", "2 1"], "{statements}");
     }
 }

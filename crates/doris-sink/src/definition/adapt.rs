@@ -18,6 +18,8 @@ pub struct Carried {
     pub kept: Vec<String>,
     /// The source's column renames as (old, new), oldest first. The old table may already have any of them.
     pub renames: Vec<(String, String)>,
+    /// Those of them that it is known to lack, in an order in which no name is used twice at a time.
+    pub missed_renames: Vec<(String, String)>,
     /// The automatic partitioning that the new table needs, whatever the old one has.
     pub partition: Option<(String, Period)>,
     /// The configured layout, which overrides that of the old table.
@@ -140,6 +142,17 @@ impl Draft {
 
     /// Applies the source's column renames that were never applied to the old Doris table.
     fn catch_up(&mut self, target: &TargetTable, carried: &Carried) {
+        // The target's key was planned with the name that the settings give the partition column.
+        let partitioned = Vec::from_iter(self.table.partitioning.iter().flat_map(|it| it.by.columns.clone()));
+        let is_partitioned = |name: &String| partitioned.iter().any(|column| same_name(column, name));
+        if !carried.missed_renames.iter().any(|(from, _)| is_partitioned(from)) {
+            for (from, to) in &carried.missed_renames {
+                if self.table.column(to).is_none() {
+                    self.rename(from, to);
+                }
+            }
+        }
+
         for (from, to) in &carried.renames {
             let mut stays = target.columns.iter().map(|column| &column.name).chain(&carried.own);
             let is_key = self.keys().iter().any(|key| same_name(key, from));

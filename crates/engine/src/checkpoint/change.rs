@@ -62,6 +62,11 @@ pub(crate) enum Step {
         name: String,
         to: String,
     },
+    /// Renames a column in the target's dropped table. The new table of a rebuild has that name already.
+    RenameDropped {
+        name: String,
+        to: String,
+    },
     Modify {
         name: String,
         ty: String,
@@ -197,6 +202,17 @@ impl Step {
         matches!(self, Self::Move { .. } | Self::Save(_))
     }
 
+    /// What remains of a rename if a rebuild replaces it.
+    pub(crate) fn rename_in_rebuild(&self) -> Option<Self> {
+        match self {
+            Self::Rename { name, to } | Self::RenameDropped { name, to } => {
+                Some(Self::RenameDropped { name: name.clone(), to: to.clone() })
+            }
+            Self::Rewrite { change: Some(change), .. } => change.rename_in_rebuild(),
+            _ => None,
+        }
+    }
+
     pub(crate) fn is_conversion(&self) -> bool {
         matches!(self, Self::Convert(_))
             || matches!(self, Self::Rewrite { change: Some(change), .. } if change.is_conversion())
@@ -221,6 +237,7 @@ impl Step {
                 SchemaStep::Modify { name: name.clone(), doris_type: parse(ty)?, nullable: *nullable }
             }
             Self::Describe
+            | Self::RenameDropped { .. }
             | Self::Cast(_)
             | Self::Convert(_)
             | Self::Empty
@@ -325,6 +342,9 @@ pub(crate) struct Rebuild {
     pub(crate) feed: Option<Feed>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) key_log: Option<KeyLog>,
+    /// Whether a key log is to begin at `since`, which the stream may have passed.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) wants_key_log: bool,
     /// If the old table has been fed: the first sequence number that both tables may have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fed_from: Option<i64>,
@@ -352,6 +372,9 @@ pub(crate) struct KeyLog {
     pub(crate) state: KeyLogState,
     /// For the table of each earlier attempt: the first sequence number that it has missed.
     pub(crate) frozen_at: BTreeMap<String, i64>,
+    /// Whether a frozen table has missed changes before those that the log has for it.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_gap: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -30,6 +30,9 @@ pub(crate) struct Removal {
     /// Set if the source no longer has the rows, and Doris keeps them: the sequence number of the drop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) dropped_at: Option<i64>,
+    /// Whether the target has missed changes, so that the source may have deleted some of those rows before.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_gap: bool,
     /// Until this Unix time, another table may take the place of the dropped one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) delayed_until: Option<u64>,
@@ -58,6 +61,7 @@ impl Removal {
             dated: String::new(),
             copied: None,
             dropped_at: None,
+            has_gap: false,
             delayed_until: None,
             is_offered: false,
             shadow: shadow.map(Box::new),

@@ -26,11 +26,12 @@ use crate::schema::hidden::has_column_name;
 use crate::schema::shape::DELETED_AT;
 
 impl Destination {
-    /// Adds those `steps` to a rebuild that fill it or rescue dropped data. A shard runs them before its rows are replaced.
+    /// Adds those `steps` to a rebuild that fill it or concern dropped data. A shard runs them before its rows are replaced.
     fn add_to_rebuild(&mut self, steps: &[Step]) {
         let DestinationState::Altering(change) = &mut self.state else { return };
         let at = if self.shard.is_some() { 0 } else { change.steps.len() };
-        change.steps.splice(at..at, steps.iter().filter(|step| step.is_rescue() || step.is_fill()).cloned());
+        let is_needed = |step: &&Step| step.is_rescue() || step.is_fill() || matches!(step, Step::RenameDropped { .. });
+        change.steps.splice(at..at, steps.iter().filter(is_needed).cloned());
 
         // Its new table then has every row, and gets every later change.
         if let Some(rebuild) = &mut self.rebuild
@@ -196,6 +197,8 @@ impl Topology {
     ) -> Result<(), RunError> {
         let name = QualifiedName::of(&table.schema);
         let (of_feeds, mut plans): (Vec<_>, Vec<_>) = plans.into_iter().partition(|(no, _)| self.is_feed(*no));
+        let source = self.source(&name)?;
+        let current = Vec::from_iter(self.targets_of(source).filter(|(_, it)| it.is_current()).map(|(no, _)| no));
 
         // First quarantine the targets that cannot apply the statement. If that stops the run, the new schema is not
         // stored yet, and the next run reads the statement again.
@@ -278,14 +281,20 @@ impl Topology {
                     self.destination_mut(*no)?.mode = Mode::Upsert;
                 }
                 self.destination_mut(*no)?.add_to_rebuild(&plan.steps);
-                if plan.needs_key_log {
-                    self.begin_key_log(*no, plan.state.ahead.clone())?;
-                }
             } else {
                 if let Some(sweep) = plan.sweep {
                     destination.add_sweep(sweep);
                 }
                 destination.alter(plan.steps.clone(), Trigger::other(statement));
+            }
+
+            // A log that begins after a drop without a condition would hide the keys that were used again meanwhile.
+            let dropped = &before.target(&self.destination(*no)?.name).dropped;
+            let is_too_late = dropped.as_ref().is_some_and(|it| !it.compared.is_empty());
+            let has_gap = !current.contains(no);
+            let freezes_table = !has_gap || plan.steps.first() == Some(&Step::Create);
+            if freezes_table && !is_too_late && !is_starting {
+                self.begin_key_log(*no, plan.state.ahead.clone(), has_gap)?;
             }
         }
 
@@ -458,7 +467,7 @@ impl Topology {
                     return self.end_sweep(no, context.now);
                 }
 
-                if let Some(Step::Rename { name, to }) = change.step() {
+                if let Some(Step::Rename { name, to } | Step::RenameDropped { name, to }) = change.step() {
                     self.note_missed_rename(no, name, to)?;
                 }
                 if change.step().is_some_and(Step::is_conversion) {
@@ -650,7 +659,17 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
+        let destination = self.destination(no)?;
+        let is_first = destination.rebuild.is_none();
+        let has_own_table = destination.shard.is_none() && destination.mode.holds_current_rows();
+        let unfinished = destination.altering().and_then(|change| change.steps.get(change.next..));
+        let renames = Vec::from_iter(unfinished.into_iter().flatten().filter_map(Step::rename_in_rebuild));
+
         let leftovers = self.rebuild(no, RebuildCause::automatic(trigger), None, context)?;
+        if has_own_table {
+            self.destination_mut(no)?.add_to_rebuild(&renames);
+            self.expect_key_log(no, is_first)?;
+        }
 
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.build_update(&name, [(no, Some(state.clone()))])?;

@@ -15,6 +15,7 @@ use crate::checkpoint::new_table::{EarlierRows, NewTable};
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::resume::Stop;
 use crate::config::{Drops, Reloads, Reread};
+use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::notice::NoticeKind;
@@ -64,6 +65,19 @@ impl Topology {
         } else {
             Ok(())
         }
+    }
+
+    /// Whether the Doris table `sink` of a departing table's target may still have rows that the source has deleted.
+    pub(crate) fn has_missed_changes(&self, name: &QualifiedName, no: TargetNo, sink: &QualifiedName) -> bool {
+        let Ok(source) = self.source(name) else { return false };
+        let mut detached = source.renewal.iter().flat_map(|renewal| &renewal.detached);
+        let is_quarantined = detached.any(|target| target.no == no && target.quarantine.is_some())
+            || self.destination(no).is_ok_and(|it| it.is_quarantined() || it.sweep.is_some_and(|sweep| sweep.has_gap));
+
+        is_quarantined
+            || source.current_or_detached_notes().target(sink).gap.is_some()
+            || self.departure(name).is_some_and(|departed| departed.has_unread_changes)
+            || self.heir_lacks_changes(name)
     }
 
     /// Describes what the user must accept before a departure is applied without a catch-up.

@@ -200,8 +200,6 @@ pub(crate) struct TargetPlan {
     pub(crate) gains_key: bool,
     /// With `reread`: whether the table in Doris can hold the new rows exactly as it is.
     pub(crate) fits: bool,
-    /// Whether a rebuild without a feed needs a key log.
-    pub(crate) needs_key_log: bool,
     /// Set if stale rows must be removed after the target's new snapshot.
     pub(crate) sweep: Option<Sweep>,
     /// The target's position after the DDL statement.
@@ -550,6 +548,8 @@ pub(crate) enum TableEvent {
     /// The last row of a rebuild or refill is committed.
     Drained(TargetNo),
     StepEnded(TargetNo, Outcome),
+    /// The table of a rebuild that [awaits a key log](super::Topology::awaits_key_log) is parked.
+    ParkedForKeyLog(TargetNo),
     LeftoverDropped(QualifiedName),
     /// The table of an abandoned rebuild was kept under this name.
     LeftoverKept(Leftover, String),

@@ -374,6 +374,7 @@ impl Topology {
             TableEvent::Filled(target) => self.filled(target)?,
             TableEvent::Drained(target) => self.drained(target, context)?,
             TableEvent::StepEnded(target, outcome) => self.step_ended(target, outcome, context)?,
+            TableEvent::ParkedForKeyLog(target) => self.begin_late_key_log(target)?,
             TableEvent::OverlapRemoved(dated) => {
                 self.overlaps.remove(&dated);
                 self.persist(TableWrite::Overlap(dated, None));

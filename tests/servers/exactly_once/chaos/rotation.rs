@@ -1,4 +1,4 @@
-//! Two partitioned tables whose oldest partition is dropped again and again. No row is deleted, and no ID is used twice.
+//! Two partitioned tables whose oldest partition is dropped again and again. No ID is used twice.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +15,8 @@ const TABLES: [(&str, &str); 2] = [("rotated", "id"), ("rotated_unselected", "AB
 /// The IDs of one partition.
 const SPAN: u32 = 1000;
 const PARTITIONS: u32 = 3;
+/// The rows that are deleted just before their partition is dropped.
+const DELETED: &str = "id % 5 = 0";
 
 fn partition(number: u32) -> String {
     format!("PARTITION p{number} VALUES LESS THAN ({})", (number + 1) * SPAN)
@@ -46,6 +48,7 @@ pub(super) fn write(source: &mut Source<'_>, rng: &mut Rng) {
         source.attempt(&format!("UPDATE {table} SET turn = turn + 1 ORDER BY id LIMIT 1"));
         if rotates {
             source.run(&format!("ALTER TABLE {table} ADD PARTITION ({})", partition(newest + 1)));
+            source.run(&format!("DELETE FROM {table} PARTITION (p{}) WHERE {DELETED}", source.rotations));
             source.run(&format!("ALTER TABLE {table} DROP PARTITION p{}", source.rotations));
         }
     }
@@ -70,7 +73,8 @@ impl Rotation {
 struct Seen(BTreeSet<String>);
 
 impl Seen {
-    /// The target must equal the source, and a row that Doris once had must be there once, unless drops are followed.
+    /// The target must equal the source, and a row that Doris once had must be there once, unless it was deleted or
+    /// drops are followed.
     fn difference(&mut self, table: &str, server: &Server, doris: &DorisSim, settings: &Settings) -> Option<String> {
         let target = format!("up_{DATABASE}.{table}");
         let select = |query: &str| {
@@ -87,6 +91,11 @@ impl Seen {
         }
 
         let moved = select(&format!("SELECT id FROM {target}_ms_dropped"));
+        let deleted = select(&format!("SELECT id FROM {target}_ms_dropped WHERE {DELETED} AND _ms_may_be_deleted = 0"));
+        if !deleted.is_empty() {
+            return Some(format!("{target} has saved the deleted rows {deleted:?} as dropped"));
+        }
+
         let mut present = BTreeSet::new();
         if let Some(row) = [live, marked, moved].concat().into_iter().find(|row| !present.insert(row[0].clone())) {
             return Some(format!("{target} has the row {row:?} twice"));
@@ -103,6 +112,7 @@ impl Seen {
         if !follows && let Some(id) = self.0.difference(&present).next() {
             return Some(format!("{target} has lost the row {id}"));
         }
+        present.retain(|id| !id.ends_with(['0', '5']));
         self.0 = present;
         None
     }

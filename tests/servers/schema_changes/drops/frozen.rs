@@ -25,6 +25,7 @@ const CHANGES: [&str; 2] = [
 fn assert_saved(rig: &Rig, rows: &str) {
     rig.assert_tables_equal(&["t"]);
     assert_eq!(select(rig, "id, v", "t_ms_dropped"), rows);
+    assert_eq!(select(rig, "id, v", "t_ms_dropped WHERE _ms_may_be_deleted = 0"), rows);
     assert_eq!(tables(rig), ["t", "t_ms_dropped"]);
 }
 

@@ -4,6 +4,7 @@ mod columns;
 mod copies;
 mod frozen;
 mod partitions;
+mod rebuilds;
 mod tables;
 mod waiting;
 mod year;

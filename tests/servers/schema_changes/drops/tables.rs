@@ -43,6 +43,7 @@ fn the_moved_rows_of_a_shard_have_its_changes_between_a_rename_and_the_drop() {
     rig.run_well();
     assert_eq!(select(&rig, "_ms_shard, id", "m"), "m_4 1, m_4 2, m_6 4, m_8 2");
     assert_eq!(select(&rig, "_ms_shard, id, v", "m_ms_dropped"), "m_5 1 0, m_5 3 30, m_6 2 20");
+    assert_eq!(select(&rig, "id", "m_ms_dropped WHERE _ms_may_be_deleted = 1"), "");
     assert_eq!(tables(&rig), ["m", "m_ms_dropped"]);
 }
 

@@ -201,7 +201,6 @@ fn place(
         steps: plan.steps,
         sweep,
         gains_key: false,
-        needs_key_log: false,
         fits: plan.fits,
     }))
 }

@@ -110,6 +110,7 @@ impl Departure {
 
         let plan = |(no, table, shard): (TargetNo, QualifiedName, Option<String>)| Removal {
             dropped_at: (is_rescued(&shard) && !is_reloaded(&table, &shard)).then_some(sequence),
+            has_gap: topology.has_missed_changes(source, no, &table),
             delayed_until: (is_rescued(&shard) && shard.is_none())
                 .then(|| unix_seconds().saturating_add(successor_time())),
             source: source.clone(),
@@ -159,6 +160,7 @@ impl Departure {
             is_offered: false,
             shadow: None,
             dropped_at: Some(sequence),
+            has_gap: false,
             delayed_until: table.notes.shard(sink).is_none().then(|| unix_seconds().saturating_add(successor_time())),
         };
         upserts.map(|target| plan(&target.sink)).collect()
@@ -312,8 +314,17 @@ async fn rescue(preparer: &TablePreparer, client: &DorisClient, removal: &Remova
 
     let Some(found) = found else { return Ok(()) };
     let layout = &config.layout(source, table, *case);
-    let dropped =
-        DroppedRows { client, target: table, layout, drops, number, time: &removal.mark, compared: &[], renames: None };
+    let dropped = DroppedRows {
+        client,
+        target: table,
+        layout,
+        drops,
+        number,
+        time: &removal.mark,
+        compared: &[],
+        may_be_deleted: removal.has_gap,
+        renames: None,
+    };
     let rows = dropped.take_out(&found, RowSet::new(table.parts(), Mode::Upsert, shard), None).await.map_err(failed)?;
     let done = if drops == Drops::Keep { "marked" } else { "moved" };
     tracing::info!(%table, shard, rows, "{done} the rows of a table that the source no longer has");

@@ -28,6 +28,7 @@ use crate::topology::names::dropped_name;
 const DROP: &str = "_ms_drop";
 const KEY: &str = "_ms_key";
 const DROPPED_AT: &str = "_ms_dropped_at";
+const MAY_BE_DELETED: &str = "_ms_may_be_deleted";
 
 const TIME: DorisType = DorisType::DateTime { fsp: 6 };
 /// How long one attempt waits for a Doris job.
@@ -47,6 +48,8 @@ pub(crate) struct DroppedRows<'a> {
     pub(crate) time: &'a str,
     /// The columns that tell rows with the same key apart, if this stands for several drops.
     pub(crate) compared: &'a [String],
+    /// Whether the rows are in a table that has missed changes, so that the source may have deleted them before the drop.
+    pub(crate) may_be_deleted: bool,
     /// The renames of columns that some tables have missed; see `Rebuild::missed_renames`.
     pub(crate) renames: Option<&'a BTreeMap<String, Vec<(String, String)>>>,
 }
@@ -194,6 +197,7 @@ impl DroppedRows<'_> {
             (DROP, Copied::Computed(&number)),
             (KEY, Copied::Computed(&key)),
             (DROPPED_AT, Copied::Text(self.time)),
+            (MAY_BE_DELETED, Copied::Computed(if self.may_be_deleted { "1" } else { "0" })),
         ];
         values.extend(columns.iter().map(|(stored, column)| (&*column.name, Copied::Column(stored))));
 
@@ -216,6 +220,10 @@ impl DroppedRows<'_> {
         let mut columns = Vec::from_iter(copied.map(|column| (&*column.name, column.clone())));
 
         for (old, new) in self.renames.and_then(|all| all.get(name)).into_iter().flatten() {
+            // A rename that Doris has reported as rejected may have taken effect.
+            if columns.iter().all(|(_, column)| column.name != *old) {
+                continue;
+            }
             // The source has dropped that one, and the swap saves it.
             columns.retain(|(_, column)| column.name == *old || column.name.to_lowercase() != new.to_lowercase());
             if let Some((_, column)) = columns.iter_mut().find(|(_, column)| column.name == *old) {
@@ -233,6 +241,7 @@ impl DroppedRows<'_> {
                 planned(DROP, DorisType::BigInt, false),
                 planned(KEY, DorisType::VarChar(32), false),
                 planned(DROPPED_AT, TIME, true),
+                planned(MAY_BE_DELETED, DorisType::Boolean, true),
             ];
             all.extend(columns.iter().map(|column| planned(&column.name, copied_type(column), true)));
             return create_beside(self.client, self.target, self.layout, name, all, 2).await;
@@ -244,7 +253,15 @@ impl DroppedRows<'_> {
                 self.target
             )));
         }
-        for step in columns.iter().flat_map(|column| steps_for(&found.columns, column)) {
+        let mut steps = Vec::from_iter(columns.iter().flat_map(|column| steps_for(&found.columns, column)));
+        if find(&found.columns, MAY_BE_DELETED).is_none() {
+            steps.push(SchemaStep::Add {
+                name: MAY_BE_DELETED.to_owned(),
+                doris_type: DorisType::Boolean,
+                default: None,
+            });
+        }
+        for step in steps {
             self.client.alter().alter_table((database, name), &step, "", JOB_WAIT).await?;
         }
         Ok(())

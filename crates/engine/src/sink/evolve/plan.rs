@@ -85,8 +85,6 @@ pub(crate) struct Plan {
     pub(crate) lacks_values: Option<String>,
     /// Whether a history also gets the changes of rows that its snapshot has not read yet.
     pub(crate) gets_every_change: bool,
-    /// Whether the old table needs a key log, if the target is rebuilt without a feed.
-    pub(crate) needs_key_log: bool,
 }
 
 impl Plan {
@@ -105,7 +103,6 @@ impl Plan {
             needs_sweep: false,
             lacks_values: None,
             gets_every_change: false,
-            needs_key_log: false,
         }
     }
 
@@ -177,8 +174,12 @@ impl Change<'_> {
             columns.steps.extend(self.deletes_of_history(target));
         }
         let lacks_values = if upsert { None } else { columns.lacks_values.clone() };
+        let has_dropped_table = upsert && target.shapes.is_some() && merged.is_none();
+        if read == Read::Rebuild && has_dropped_table {
+            let renames = Vec::from_iter(columns.steps.iter().filter_map(Step::rename_in_rebuild));
+            columns.steps.extend(renames);
+        }
 
-        let needs_key_log = self.needs_key_log(target, notes);
         self.note(target, &columns, read, notes);
         self.note_leaving(target, &leaving, notes);
         if let Some(shadow) = target.shadow
@@ -207,7 +208,10 @@ impl Change<'_> {
             Read::Rebuild => {
                 let mut plan = Plan { fits: fits && merged.is_none(), ..Plan::rebuild() };
                 // The swap saves the dropped columns of an old table.
-                let is_needed = |step: &Step| matches!(step, Step::Move { .. }) || merged.is_some() && step.is_rescue();
+                let is_needed = |step: &Step| {
+                    matches!(step, Step::Move { .. } | Step::RenameDropped { .. })
+                        || merged.is_some() && step.is_rescue()
+                };
                 plan.steps.extend(columns.steps.into_iter().filter(is_needed));
                 if merged.is_some() { Plan { done: "gets the rows of this shard again", ..plan } } else { plan }
             }
@@ -223,7 +227,7 @@ impl Change<'_> {
             }
         };
         let needs_sweep = needs_sweep && read == Read::Refill;
-        Ok(Plan { why, is_derived, lacks_values, needs_sweep, needs_key_log, ..plan })
+        Ok(Plan { why, is_derived, lacks_values, needs_sweep, ..plan })
     }
 
     /// Plans the cut-over of an online migration, whose `shadow` table replaces the `read` of the source.
@@ -233,7 +237,10 @@ impl Change<'_> {
         match read {
             Read::No => steps.push(Step::Compare(shadow.clone())),
             Read::Refill => steps.push(fill),
-            Read::Rebuild => steps = vec![Step::Create, fill],
+            Read::Rebuild => {
+                steps.retain(|step| matches!(step, Step::RenameDropped { .. }));
+                steps.splice(..0, [Step::Create, fill]);
+            }
         }
 
         let done = if read == Read::No {

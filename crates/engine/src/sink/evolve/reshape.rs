@@ -405,6 +405,9 @@ pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> R
     }
 
     let steps = match read {
+        Read::Rebuild if upsert && target.is_table && !target.is_shard => {
+            [Step::Create].into_iter().chain(found.steps.iter().filter_map(Step::rename_in_rebuild)).collect()
+        }
         Read::Rebuild => vec![Step::Create],
         _ if found.steps.is_empty() || !target.is_table => Vec::new(),
         _ => [vec![Step::Describe], found.steps].concat(),

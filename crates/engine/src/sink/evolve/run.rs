@@ -32,7 +32,6 @@ use crate::sink::doris::checks::versions;
 use crate::sink::doris::checks::versions::Question;
 use crate::sink::doris::claims::Ledger;
 use crate::sink::doris::copy::ROWS_PER_COPY;
-use crate::sink::doris::dropped::rename_column;
 use crate::sink::doris::empty::drop_unfinished;
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
 use crate::sink::shards::Members;
@@ -182,7 +181,8 @@ impl StepJob {
     async fn run(&self) -> Result<Option<Outcome>, SinkError> {
         let Some(step) = self.change.step() else { return Ok(Some(Outcome::Done)) };
 
-        let only_alters = matches!(step, Step::Describe | Step::Create | Step::Adopt) || step.of_columns().is_some();
+        let only_alters = matches!(step, Step::Describe | Step::Create | Step::Adopt | Step::RenameDropped { .. })
+            || step.of_columns().is_some();
         let swaps_in_empty_table = *step == Step::Empty
             && self.destination.shard.is_none()
             && self.mark.is_none()
@@ -201,6 +201,14 @@ impl StepJob {
             Step::Add { .. } | Step::Drop { .. } | Step::Rename { .. } | Step::Modify { .. } => {
                 self.alter(step).await?
             }
+            Step::RenameDropped { name, to } => match self.rename_dropped(name, to).await {
+                // A rejection may be what has caused the rebuild. The values stay under their old name.
+                Err(e) if !e.is_retryable() && !e.is_auth() => {
+                    tracing::warn!(table = %self.destination.name, reason = chain(&e), "cannot rename a column of the dropped rows");
+                    Outcome::Done
+                }
+                result => result.map(|()| Outcome::Done)?,
+            },
             Step::Describe => {
                 let mut kept = self.kept();
                 let remaining = self.change.steps.get(self.change.next..).unwrap_or_default();
@@ -291,12 +299,8 @@ impl StepJob {
             )));
         };
 
-        // During a rebuild, only the feed renames it, or else the names of two columns could be swapped twice.
-        if let Step::Rename { name, to } = step
-            && self.plan.mode.holds_current_rows()
-            && self.destination.feed().is_none()
-        {
-            rename_column(&self.client, &self.destination.name, name, to).await?;
+        if let Step::Rename { name, to } = step {
+            self.rename_dropped(name, to).await?;
         }
 
         let comment = if let Step::Add { name, .. } = step { self.layout.comments.of_column(name) } else { None };
@@ -384,6 +388,7 @@ impl StepJob {
         let mut carried = Carried::default();
         carried.own = extra.carried();
         carried.kept = extra.kept.clone();
+        carried.missed_renames = self.renames_missed_by_old_table();
         carried.renames = self.notes.renames.clone();
         carried.layout = Some(self.layout.clone());
         self.client.alter().create_rebuilt(name, plan, &carried).await

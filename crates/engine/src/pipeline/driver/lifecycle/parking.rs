@@ -184,6 +184,30 @@ impl Core<'_> {
         Ok(())
     }
 
+    /// Parks the tables of the rebuilds that await a key log, and begins those logs. Returns the targets for which that
+    /// has to wait until the end of a transaction.
+    pub(super) fn catch_up_key_logs(&mut self) -> Result<Vec<TargetNo>, RunError> {
+        let mut waiting = Vec::new();
+        for no in Vec::from_iter(self.dispatcher.topology().changing().map(|(no, _)| no)) {
+            let topology = self.dispatcher.topology();
+            let Some(since) = topology.awaits_key_log(no) else { continue };
+            let table = self.target(no)?.source;
+            let earlier = self.store.as_of(topology.source_of(no)?, &since.passed)?;
+            if earlier.is_some_and(|it| it.table.is_some()) || !self.dispatcher.may_park(table) {
+                continue;
+            }
+
+            if self.dispatcher.is_partly_changed(table) {
+                waiting.push(no);
+            } else {
+                self.park(&[table].into(), Some("its rebuild needs the changes since a rejected statement"))?;
+                self.dispatcher.note_displaced(table);
+                self.apply(TableEvent::ParkedForKeyLog(no))?;
+            }
+        }
+        Ok(waiting)
+    }
+
     /// Stores how far parked tables have committed.
     pub(crate) fn store_progress(&mut self) -> Result<(), RunError> {
         let reached = self.dispatcher.take_committed_milestones();

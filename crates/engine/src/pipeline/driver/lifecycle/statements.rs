@@ -176,7 +176,6 @@ impl Core<'_> {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
                 fits: plan.fits,
-                needs_key_log: plan.needs_key_log,
                 gains_key: target.mode.is_history() && plan.read == Read::Rebuild && has_first_key,
                 sweep: plan.needs_sweep.then(|| Sweep::before(first_new(&plan))),
                 steps: plan.steps,

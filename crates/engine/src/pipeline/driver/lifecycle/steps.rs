@@ -201,7 +201,8 @@ impl Core<'_> {
         self.background.begin_removals(self.dispatcher.topology(), &self.preparer, self.store);
         self.background.markers.begin(&mut self.sink, self.store)?;
 
-        let waits = |no| self.background.markers.holds(no);
+        let unlogged = self.catch_up_key_logs()?;
+        let waits = |no| self.background.markers.holds(no) || unlogged.contains(&no);
         let topology = self.dispatcher.topology();
         let has_turn = |no| {
             let Ok(destination @ Destination { name, .. }) = topology.destination(no) else { return true };

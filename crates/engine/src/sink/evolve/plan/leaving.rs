@@ -59,16 +59,6 @@ impl Change<'_> {
         }
     }
 
-    /// Whether a rebuild that freezes the old table needs a key log. Call it before the statement is noted.
-    pub(super) fn needs_key_log(&self, target: &TargetBefore<'_>, notes: &TableNotes) -> bool {
-        // A log that begins after such a drop would hide the keys that were used again meanwhile.
-        let is_late = notes.target(target.name).dropped.as_ref().is_some_and(|it| !it.compared.is_empty());
-        let is_moved = notes.drops(self.policy) == Some(Drops::Move) && !keeps_deleted(target);
-        let is_own_table = target.shapes.is_some_and(|[_, new]| !new.table.is_merged());
-        let has_key = target.mode.has_unique_key() && !self.evolution.schema.key.is_empty();
-        notes.partitions.is_some() && is_moved && is_own_table && has_key && !is_late
-    }
-
     /// Whether a key log still tells what has become of the old table's rows after this statement.
     pub(crate) fn continues_key_log(&self) -> bool {
         // Until a full table scan begins, the new table lacks the changes, so no table would have the dropped rows.

@@ -11,7 +11,7 @@ use crate::schema::ddl::partitions::DAY;
 use crate::schema::partitions::condition::Condition;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::dropped::columns::DroppedColumns;
-use crate::sink::doris::dropped::{DroppedRows, key_hash, obstacle};
+use crate::sink::doris::dropped::{DroppedRows, key_hash, obstacle, rename_column};
 use crate::sink::doris::empty::drop_older_scratch;
 use crate::sink::evolve::columns::is_same_kind;
 use crate::sink::evolve::fit::ExtraColumns;
@@ -51,9 +51,30 @@ impl StepJob {
             drops: self.drops_of_rows(),
             number: marker.sequence,
             compared: &[],
+            may_be_deleted: self.has_gap(),
             renames: self.destination.rebuild.as_ref().map(|rebuild| &rebuild.missed_renames),
             time: self.marker_time.as_deref().unwrap_or_default(),
         }
+    }
+
+    pub(super) async fn rename_dropped(&self, name: &str, to: &str) -> Result<(), SinkError> {
+        // During a rebuild, only the feed renames it, or else the names of two columns could be swapped twice.
+        if self.plan.mode.holds_current_rows() && self.destination.feed().is_none() {
+            rename_column(&self.client, &self.destination.name, name, to).await?;
+        }
+        Ok(())
+    }
+
+    /// As (old, new), in an order in which no name is used twice at a time.
+    pub(super) fn renames_missed_by_old_table(&self) -> Vec<(String, String)> {
+        let Some(rebuild) = self.destination.rebuild.as_ref().filter(|it| it.feed.is_none()) else { return Vec::new() };
+        let mut renames = rebuild.missed_renames.get(&*self.destination.name.table).cloned().unwrap_or_default();
+        for step in self.change.steps.iter().skip(self.change.next) {
+            if let Step::RenameDropped { name, to } = step {
+                renames.push((name.clone(), to.clone()));
+            }
+        }
+        renames
     }
 
     /// Why the step must wait for the user, if it must.
@@ -144,14 +165,15 @@ impl StepJob {
     }
 
     /// The conditions for the rows of a table that a rebuild has `frozen`, without those that have since been deleted, or
-    /// copied under another key. `partition` selects the rows that the statement drops.
+    /// copied under another key. `partition` selects the rows that the statement drops. Also returns whether all deletes
+    /// are known.
     async fn is_last_version(
         &self,
         name: &str,
         frozen: &ExistingTable,
         marker: &Marker,
         partition: Option<&str>,
-    ) -> Result<Vec<String>, SinkError> {
+    ) -> Result<(Vec<String>, bool), SinkError> {
         let mut conditions = Vec::new();
         if let Some(new) = self.describe(&self.plan.table).await? {
             let rows = self.rows();
@@ -165,8 +187,9 @@ impl StepJob {
         {
             changes.rows = changes.rows.up_to(Some(marker.sequence));
             conditions.push(changes.is_not_deleted_last());
+            return Ok((conditions, log.has_every_change()));
         }
-        Ok(conditions)
+        Ok((conditions, false))
     }
 
     pub(super) async fn move_rows(&self, marker: &Marker, condition: Option<&Condition>) -> Result<Outcome, SinkError> {
@@ -213,8 +236,13 @@ impl StepJob {
                 if self.is_filled || self.destination.rebuild.is_none() { name == own } else { is_old };
             if !has_feed && (self.has_source_key || is_complete_table) {
                 let mut conditions = Vec::from_iter(sql.map(|sql| format!("({sql})")));
+                let mut dropped = dropped;
                 if name != own {
-                    conditions.extend(self.is_last_version(name, &table, marker, sql).await?);
+                    let (is_last, knows_deletes) = self.is_last_version(name, &table, marker, sql).await?;
+                    conditions.extend(is_last);
+                    dropped.may_be_deleted |= !knows_deletes;
+                } else if self.destination.rebuild.is_some() {
+                    dropped.may_be_deleted = false;
                 }
                 let wanted = conditions.into_iter().reduce(|a, b| format!("{a} AND {b}"));
                 let unmarked = DroppedRows::unmarked(&table, wanted.as_deref());

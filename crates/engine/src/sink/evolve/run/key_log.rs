@@ -5,7 +5,7 @@ use millstream_doris_sink::{Mode, SinkError};
 
 use super::StepJob;
 use super::dropped::prints_alike;
-use crate::checkpoint::KeyLog;
+use crate::checkpoint::{KeyLog, KeyLogState};
 use crate::sink::doris::dropped::key_hash;
 
 /// Some of the changes in a key log.
@@ -24,6 +24,10 @@ pub(super) struct FoundLog<'a> {
 }
 
 impl FoundLog<'_> {
+    pub(super) fn has_every_change(&self) -> bool {
+        !self.stored.has_gap && self.stored.state != KeyLogState::Incomplete
+    }
+
     /// The changes that a frozen table has missed. `None` if it lacks the logged columns.
     pub(super) fn missed_by(&self, name: &str, frozen: &ExistingTable) -> Option<Changes<'_>> {
         let first = self.stored.frozen_at.get(name);

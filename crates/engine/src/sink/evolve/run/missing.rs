@@ -66,7 +66,11 @@ impl StepJob {
         if needs_log && !self.is_conclusive(log.as_ref(), &tables).await? {
             return Ok(false);
         }
-        let moved = self.take_out_missing(&self.dropped_rows(marker), &tables, new, log.as_ref()).await;
+
+        let was_fed = self.destination.rebuild.as_ref().is_some_and(|it| it.fed_from.is_some() && !it.has_gap);
+        let mut dropped = self.dropped_rows(marker);
+        dropped.may_be_deleted |= !was_fed && !log.as_ref().is_some_and(FoundLog::has_every_change);
+        let moved = self.take_out_missing(&dropped, &tables, new, log.as_ref()).await;
         self.or_dated_table(moved.map(|()| true))
     }
 
