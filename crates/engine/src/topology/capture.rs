@@ -445,12 +445,13 @@ impl Topology {
                 match resumption {
                     Resumption::Reset => destination.alter(vec![Step::Reset], Trigger::Truncate),
                     Resumption::Rebuild { requested } if destination.shard.is_some() => {
+                        let catches_up = new_table.is_some() && !table.needs_full_scan && !renewal.lacks_changes;
                         let refill = ShardRefill {
                             is_scanned: table.needs_full_scan,
                             next_sequence: barrier.sequence.change,
                             missed_deletes: true,
-                            // An heir has missed the deletes since the rename, so only earlier kept rows stay in it.
-                            has_gap: !(renewal.is_heir() && notes.keeps_rows) || renewal.altered,
+                            // Unless an heir catches up, it misses the deletes since the rename. Only earlier kept rows stay in it.
+                            has_gap: !(renewal.is_heir() && (notes.keeps_rows || catches_up)) || renewal.altered,
                         };
                         destination.refill_shard(refill, RebuildCause { requested, trigger: renewal.trigger.clone() });
                         lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
