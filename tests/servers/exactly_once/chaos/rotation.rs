@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fastrand::Rng;
-use millstream_tests::doris::DorisSim;
+use millstream_tests::doris::{DorisSim, Fault, Knob};
 use millstream_tests::server::Server;
 
 use super::settings::Settings;
@@ -36,6 +36,14 @@ pub(super) fn route() -> String {
     TABLES.map(route).concat()
 }
 
+/// Has Doris reject the columns that some rotations add, so that the targets are rebuilt instead.
+pub(super) fn reject_new_columns(doris: &DorisSim) {
+    for (table, _) in TABLES {
+        let rejection = Fault::StatementFails { message: "Column[id] have materialized view index".to_owned() };
+        doris.set(Knob::always(rejection).table(&format!("`{table}` ADD COLUMN `added_")));
+    }
+}
+
 /// Inserts a row into the newest partition, updates the oldest row, and now and then rotates.
 pub(super) fn write(source: &mut Source<'_>, rng: &mut Rng) {
     let newest = source.rotations + PARTITIONS - 1;
@@ -44,10 +52,13 @@ pub(super) fn write(source: &mut Source<'_>, rng: &mut Rng) {
 
     for (table, _) in TABLES {
         let table = format!("{DATABASE}.{table}");
-        source.attempt(&format!("INSERT IGNORE INTO {table} VALUES ({id}, 0)"));
+        source.attempt(&format!("INSERT IGNORE INTO {table} (id, turn) VALUES ({id}, 0)"));
         source.attempt(&format!("UPDATE {table} SET turn = turn + 1 ORDER BY id LIMIT 1"));
         if rotates {
             source.run(&format!("ALTER TABLE {table} ADD PARTITION ({})", partition(newest + 1)));
+            if source.rotations % 3 == 1 {
+                source.run(&format!("ALTER TABLE {table} ADD added_{} INT", source.rotations));
+            }
             source.run(&format!("DELETE FROM {table} PARTITION (p{}) WHERE {DELETED}", source.rotations));
             source.run(&format!("ALTER TABLE {table} DROP PARTITION p{}", source.rotations));
         }

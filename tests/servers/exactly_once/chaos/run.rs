@@ -116,6 +116,7 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
                 let rejection = Knob::always(Fault::FilterRows { rows: 1 }).table(heartbeat::TABLE);
                 run.rig.sim().set(rejection.lasting(Duration::from_secs(8)));
             }
+            rotation::reject_new_columns(run.rig.sim());
             run.storm(&mut tables, &mut source, &mut rng.fork())?;
             trace.note("REST");
             rest::check(&mut run, &mut tables, &mut rng.fork())?;
