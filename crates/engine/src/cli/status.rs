@@ -61,11 +61,7 @@ pub(super) fn show(args: &StatusArgs) -> Result<(), Failure> {
     }
     let (code, message) = match overview.health() {
         Health::NotReplicating if args.exit_code => (FAILED, "the pipeline is not replicating, or a table is delayed"),
-        Health::NeedsAction if args.exit_code => (
-            NEEDS_A_PERSON,
-            "a table is quarantined or different from the source, or has a gap or clear text, or the hash key \
-             can be guessed, or the writes go to a source host that millstream cannot move to",
-        ),
+        Health::NeedsAction if args.exit_code => (NEEDS_A_PERSON, "a problem in this status needs a person"),
         _ => return Ok(()),
     };
     Err(Failure { code, message: message.to_owned(), causes: Vec::new() })

@@ -19,6 +19,7 @@ use crate::schema::catalog::Catalog;
 use crate::sink::doris::each_table::{StartStep, each_table};
 use crate::sink::doris::patience::TABLE_TIMEOUT;
 use crate::status::Side;
+use crate::text::some_of;
 
 pub(crate) fn jsonl(jsonl: &Jsonl, found: &mut Findings) {
     let Some(path) = &jsonl.path else {
@@ -45,6 +46,24 @@ fn copies_unasked(config: &Config, catalog: &Catalog, targets: &[Planned<'_>]) -
     upserts.any(|it| !config.table_rules.schema(&it.schema.database, &it.schema.table, catalog.case).names_drops)
 }
 
+/// The warning for the tables whose targets have kept data under an earlier version.
+fn kept_data_warning(config: &Config, catalog: &Catalog, found: &Findings) -> Option<String> {
+    let mut names = Vec::new();
+    for (name, notes) in &found.notes {
+        if notes.drops(config.table_rules.schema(&name.database, &name.table, catalog.case)).is_none() {
+            names.push(name.to_string());
+        }
+    }
+
+    names.sort_unstable();
+    (!names.is_empty()).then(|| {
+        format!(
+            "targets keep rows or columns that the source does not have: {}. `status` exits with 3 until you set schema.drops",
+            some_of(&names)
+        )
+    })
+}
+
 pub(crate) async fn doris(
     config: &Config,
     doris: &Doris,
@@ -56,6 +75,9 @@ pub(crate) async fn doris(
     if let Some(catalog) = catalog {
         let all: Vec<_> = targets.iter().map(|t| (QualifiedName::of(t.schema), &t.target)).collect();
         partitions::unused(config, catalog, &all, found);
+        if found.is_check {
+            found.warnings.extend(kept_data_warning(config, catalog, found));
+        }
     }
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
     if databases.len() > 1 && found.is_check {

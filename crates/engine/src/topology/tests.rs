@@ -409,6 +409,7 @@ fn a_sweep_starts_after_the_stream_has_passed_the_latest_request() {
 #[test]
 fn a_removal_is_stored_once_delays_a_successor_and_never_hits_a_captured_table() {
     let removal = Removal {
+        has_gap: false,
         source: t(),
         keeps_all: false,
         table: Bench::in_state("open").topology.destination(UPSERT).unwrap().name.clone(),

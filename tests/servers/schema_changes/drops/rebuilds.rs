@@ -3,7 +3,7 @@
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::{Rig, assert_says, rigs};
 
-use super::{fixture, prepared, ranges, select, tables};
+use super::{fixture, prepared, ranges, select, select_dated, tables};
 
 const OUTAGE: &str = "tablet 10 has no queryable replicas: backend is not alive";
 const REJECTION: &str = "Column[v] have materialized view index";
@@ -134,4 +134,43 @@ fn a_statement_that_renames_columns_and_begins_a_rebuild_renames_the_saved_ones(
         let first = format!("`{}` int", &columns[..1]);
         assert_says(shown.lines().find(|line| line.contains(&first)).unwrap(), &["positive"]);
     }
+}
+
+#[test]
+fn a_name_that_another_column_has_taken_selects_no_row_of_the_old_table() {
+    let new_key = "DROP PRIMARY KEY, ADD PRIMARY KEY (id, w)";
+    for (case, alter, expected) in [
+        ("key", format!("CHANGE v w INT, CHANGE w v INT, {new_key}"), "1 1 1, 2 7 0, 3 3 1, 4 4 1"),
+        ("added", format!("DROP w, ADD w INT DEFAULT 5, {new_key}"), "1 -1 1, 2 7 0, 3 -3 1, 4 -4 1"),
+    ] {
+        let created = ranges(&["t", "other"]) + MORE_ROWS + "; UPDATE t SET w = -w";
+        let Some(rig) = fixture(&format!("taken_{case}"), &created) else { return };
+        rig.go_live();
+        rig.expect("pause snapshots", 0, "");
+        rig.source_sql_with_scan(&format!("ALTER TABLE t {alter}"));
+        rig.source_sql("DELETE FROM t WHERE id = 1; UPDATE t SET w = 7 WHERE id = 2; ALTER TABLE t DROP PARTITION a");
+        rig.until("the move", || !select(&rig, "id", "t_ms_dropped").is_empty());
+        finish(&rig);
+        assert_eq!(saved(&rig, "id, w"), expected, "{case}");
+    }
+}
+
+#[test]
+fn a_partition_column_that_has_swapped_its_name_loses_no_row() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT) PARTITION BY RANGE (id)
+        (PARTITION a VALUES LESS THAN (10), PARTITION b VALUES LESS THAN (20));
+        INSERT INTO t VALUES (1, 11, 0), (11, 1, 0);";
+    let Some(rig) = fixture("taken_partition", &(ranges(&["other"]) + table)) else { return };
+    rig.go_live();
+    rig.expect("pause snapshots", 0, "");
+    rig.source_sql_with_scan(
+        "ALTER TABLE t CHANGE id v BIGINT, CHANGE v id INT PARTITION BY RANGE (v)
+         (PARTITION a VALUES LESS THAN (10), PARTITION b VALUES LESS THAN (20))",
+    );
+    rig.source_sql("ALTER TABLE t DROP PARTITION a");
+    rig.logs("DROP PARTITION a");
+    finish(&rig);
+
+    assert_eq!(select(&rig, "v, id", "t_ms_dropped"), "");
+    assert_eq!(select_dated(&rig, "id, v", "t"), ["1 11, 11 1"]);
 }

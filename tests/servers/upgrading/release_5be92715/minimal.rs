@@ -71,6 +71,7 @@ fn a_counted_difference_becomes_a_gap() {
 /// Runs the restored pipeline without `drops`, and then with it.
 fn choose(drops: &str) -> Option<(Server, Rig)> {
     let (server, mut rig) = tables::restore(RECIPE, None)?;
+    rig.expect("check", 0, "the source does not have: rel.narrowed, rel.yearly. `status` exits with 3");
     rig.launch();
     rig.source_sql("ALTER TABLE yearly ADD m INT; DELETE FROM yearly WHERE id = 11");
     rig.catch_up(&["yearly", "narrowed"]);

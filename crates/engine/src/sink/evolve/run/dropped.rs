@@ -8,6 +8,7 @@ use crate::checkpoint::{Marker, Step};
 use crate::clock::unix_seconds;
 use crate::config::Drops;
 use crate::schema::ddl::partitions::DAY;
+use crate::schema::hidden::has_column_name;
 use crate::schema::partitions::condition::Condition;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::dropped::columns::DroppedColumns;
@@ -114,6 +115,21 @@ impl StepJob {
         old.into_iter().chain(self.earlier_attempts().map(|name| &*name.table)).collect()
     }
 
+    /// The columns by which rows of a table can be looked up. A frozen table may have a present name for another column.
+    pub(super) fn with_present_names(&self, name: &str, table: &ExistingTable) -> ExistingTable {
+        let mut table = table.clone();
+        if let Some(rebuild) = &self.destination.rebuild
+            && name != self.plan.table
+        {
+            let mut changed = self.kept();
+            for (old, new) in rebuild.missed_renames.get(name).into_iter().flatten() {
+                changed.extend([old.clone(), new.clone()]);
+            }
+            table.columns.retain(|column| !has_column_name(&column.name, &changed));
+        }
+        table
+    }
+
     /// Whether the old table of a rebuild has rows of this source table, in the form that new rows have.
     fn is_old_table_own(&self) -> bool {
         let notes = self.target_notes();
@@ -216,7 +232,8 @@ impl StepJob {
             }
 
             let rows = self.replicated_rows(name).up_to(Some(marker.sequence));
-            if condition.is_some_and(|condition| !self.fits(condition, &table)) {
+            let comparable = self.with_present_names(name, &table);
+            if condition.is_some_and(|condition| !self.fits(condition, &comparable)) {
                 is_complete = false;
                 continue;
             }
@@ -238,7 +255,7 @@ impl StepJob {
                 let mut conditions = Vec::from_iter(sql.map(|sql| format!("({sql})")));
                 let mut dropped = dropped;
                 if name != own {
-                    let (is_last, knows_deletes) = self.is_last_version(name, &table, marker, sql).await?;
+                    let (is_last, knows_deletes) = self.is_last_version(name, &comparable, marker, sql).await?;
                     conditions.extend(is_last);
                     dropped.may_be_deleted |= !knows_deletes;
                 } else if self.destination.rebuild.is_some() {

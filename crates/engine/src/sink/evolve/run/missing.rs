@@ -57,8 +57,14 @@ impl StepJob {
         for name in self.replaced_tables() {
             tables.extend(self.describe(name).await?.map(|table| (name, table)));
         }
-        if !tables.iter().all(|(_, table)| table.sequence_type.is_some() && has_same_keys(table, new)) {
-            return Ok(false);
+        let compared = if self.is_exchanged() { self.compared_columns() } else { &[] };
+        for (name, table) in &tables {
+            let comparable = self.with_present_names(name, table);
+            let is_renamed =
+                |column: &String| prints_alike(table, new, column) && !prints_alike(&comparable, new, column);
+            if table.sequence_type.is_none() || !has_same_keys(&comparable, new) || compared.iter().any(is_renamed) {
+                return Ok(false);
+            }
         }
 
         let log = self.find_key_log().await?;
