@@ -157,16 +157,13 @@ fn a_name_that_another_column_has_taken_selects_no_row_of_the_old_table() {
 
 #[test]
 fn a_partition_column_that_has_swapped_its_name_loses_no_row() {
-    let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT) PARTITION BY RANGE (id)
+    let table = "CREATE TABLE t (id INT, v INT, w INT, PRIMARY KEY (id, v)) PARTITION BY RANGE (id)
         (PARTITION a VALUES LESS THAN (10), PARTITION b VALUES LESS THAN (20));
         INSERT INTO t VALUES (1, 11, 0), (11, 1, 0);";
     let Some(rig) = fixture("taken_partition", &(ranges(&["other"]) + table)) else { return };
     rig.go_live();
     rig.expect("pause snapshots", 0, "");
-    rig.source_sql_with_scan(
-        "ALTER TABLE t CHANGE id v BIGINT, CHANGE v id INT PARTITION BY RANGE (v)
-         (PARTITION a VALUES LESS THAN (10), PARTITION b VALUES LESS THAN (20))",
-    );
+    rig.source_sql_with_scan("ALTER TABLE t CHANGE id v BIGINT, CHANGE v id INT");
     rig.source_sql("ALTER TABLE t DROP PARTITION a");
     rig.logs("DROP PARTITION a");
     finish(&rig);
