@@ -101,6 +101,7 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     rotation::create(&mut source);
     super::erasure::create(&mut source);
     let mut run = Run::new(&hosts, rig, (&settings, seed), &tables, &trace);
+    rotation::reject_new_columns(run.rig.sim());
     hosts.prepare_standby();
     let result = rest::wait_for_start(&mut run).and_then(|()| {
         (1..=rounds).try_for_each(|round| {
@@ -116,7 +117,6 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
                 let rejection = Knob::always(Fault::FilterRows { rows: 1 }).table(heartbeat::TABLE);
                 run.rig.sim().set(rejection.lasting(Duration::from_secs(8)));
             }
-            rotation::reject_new_columns(run.rig.sim());
             run.storm(&mut tables, &mut source, &mut rng.fork())?;
             trace.note("REST");
             rest::check(&mut run, &mut tables, &mut rng.fork())?;
@@ -279,6 +279,7 @@ impl<'r> Run<'r> {
         }
         self.hosts.proxies.iter().for_each(|proxy| proxy.pass().unwrap());
         self.rig.sim().clear_knobs();
+        rotation::reject_new_columns(self.rig.sim());
     }
 
     /// Schedules the end of a fault. It comes earlier if the round ends first.
