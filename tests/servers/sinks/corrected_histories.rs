@@ -41,6 +41,25 @@ fn cascades_arrive_once_with_their_old_values() {
 }
 
 #[test]
+fn a_row_that_is_inserted_during_the_repair_of_a_cascade_arrives_once() {
+    let Some(mut rig) = on(Flavor::Mariadb1011, FAMILY) else { return };
+    rig.flush = "{ interval = '10s' }".to_owned();
+    rig.go_live();
+
+    let mut writer = rig.server.session().unwrap();
+    let locked = "USE $db; LOCK TABLES parent WRITE, child WRITE; DELETE FROM parent WHERE id = 1";
+    writer.sql(&rig.expand(locked)).unwrap();
+    let blocked = "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'repl' AND STATE LIKE '%metadata lock'";
+    rig.until("the repair to read the source", || !rig.source_sql(blocked).is_empty());
+    writer
+        .sql("INSERT INTO parent VALUES (1); INSERT INTO child VALUES (4, 1, 0, '2020-01-04'); UNLOCK TABLES")
+        .unwrap();
+
+    rig.catch_up(&[]);
+    assert_eq!(rig.history("child"), "r1 r2 r3 c4 d1");
+}
+
+#[test]
 fn a_history_is_not_complete_while_a_cascade_is_on_its_way() {
     let Some(rig) = on(Flavor::Mariadb1011, FAMILY) else { return };
     rig.go_live();

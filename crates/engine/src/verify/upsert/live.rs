@@ -166,15 +166,19 @@ impl<'c> Live<'c> {
         self.context.link.call(move |stream, loads| rewrite.enter(stream, loads)).await
     }
 
+    /// Whether this is a round of cascades whose table has a history.
+    fn may_correct_history(&self) -> bool {
+        let Link { setup, lane, .. } = &self.context.link;
+        lane.is_round()
+            && setup.config.targets(&self.subject.table.schema, setup.case).iter().any(|it| it.mode.is_history())
+    }
+
     /// Reads the rows with these keys from Doris, if a repair needs them: to flag them as deleted (`keep_deleted`), to
     /// get the values of key columns that only the target has, or to tell a history the old values.
     async fn rows_to_replace(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Halt> {
         let shape = self.subject.mapping.shape();
-        let Link { setup, lane, .. } = &self.context.link;
-        let has_history =
-            setup.config.targets(&self.subject.table.schema, setup.case).iter().any(|it| it.mode.is_history());
         let is_needed = shape.is_some_and(|shape| shape.keep_deleted.is_some() || !shape.extra_key.is_empty())
-            || lane.is_round() && has_history;
+            || self.may_correct_history();
         if is_needed { Ok(self.context.doris.rows(&self.rows.layout, keys).await?) } else { Ok(Vec::new()) }
     }
 

@@ -81,6 +81,11 @@ impl Rewrite {
                 let text = |column: &str| keys::column_text(&self.subject, values, column);
                 stream.dispatcher.cascades_mut().row_repaired(&name, text);
             }
+            // The row may have been on its way to Doris. A later round then needs it to tell the histories of its end.
+            if row.is_none() && !histories.is_empty() && self.lane.is_round() && !self.stored.contains_key(&key) {
+                continue;
+            }
+
             let bytes = row.as_ref().map_or(0, BufferedRow::len);
             let row = row.as_ref().map(|row| row.values(&table.schema, defaults));
             loads.repaired = loads.repaired.saturating_add(self.lane.is_round().into());

@@ -55,6 +55,11 @@ impl Live<'_> {
                 return Ok(Left::Anything);
             }
             let Some(mut current) = self.source_keys(&in_source).await? else { return Ok(Left::Anything) };
+            // A row whose insert is not visible yet would reach a history twice.
+            if !current.is_empty() && self.may_correct_history() && !self.subject.mapping.has_hashed_key() {
+                self.wait_for_loads().await?;
+            }
+
             left = left.max(if in_doris.is_some() { Left::Nothing } else { Left::StaleRows });
             if let Some(in_doris) = &in_doris {
                 self.repair_matching(in_doris, &mut current).await?;
