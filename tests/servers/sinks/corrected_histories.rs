@@ -41,22 +41,19 @@ fn cascades_arrive_once_with_their_old_values() {
 }
 
 #[test]
-fn a_row_that_is_inserted_during_the_repair_of_a_cascade_arrives_once() {
-    let Some(mut rig) = on(Flavor::Mariadb1011, FAMILY) else { return };
-    rig.flush = "{ interval = '10s' }".to_owned();
+fn rows_that_are_inserted_during_the_repair_of_a_cascade_arrive_and_end_once() {
+    let Some(rig) = on(Flavor::Mariadb1011, FAMILY) else { return };
     rig.go_live();
 
-    let mut writer = rig.server.session().unwrap();
-    let locked = "USE $db; LOCK TABLES parent WRITE, child WRITE; DELETE FROM parent WHERE id = 1";
-    writer.sql(&rig.expand(locked)).unwrap();
-    let blocked = "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'repl' AND STATE LIKE '%metadata lock'";
-    rig.until("the repair to read the source", || !rig.source_sql(blocked).is_empty());
-    writer
-        .sql("INSERT INTO parent VALUES (1); INSERT INTO child VALUES (4, 1, 0, '2020-01-04'); UNLOCK TABLES")
-        .unwrap();
-
+    let insert = |id| format!("INSERT INTO child VALUES ({id}, 4, 0, '2020-01-04'); DO SLEEP(0.02);");
+    for first in (100..600).step_by(25) {
+        let children = String::from_iter((first..first + 25).map(insert));
+        rig.source_sql(&format!("INSERT INTO parent VALUES (4); {children} DELETE FROM parent WHERE id = 4"));
+    }
     rig.catch_up(&[]);
-    assert_eq!(rig.history("child"), "r1 r2 r3 c4 d1");
+
+    let expected = Vec::from_iter((100..600).flat_map(|id| [format!("{id} c"), format!("{id} d")]));
+    assert_eq!(rig.query("SELECT id, _ms_op FROM log_$db.child WHERE id >= 100"), expected);
 }
 
 #[test]
