@@ -46,10 +46,12 @@ fn rows_that_are_inserted_during_the_repair_of_a_cascade_arrive_and_end_once() {
     rig.go_live();
 
     let insert = |id| format!("INSERT INTO child VALUES ({id}, 4, 0, '2020-01-04'); DO SLEEP(0.02);");
-    for first in (100..600).step_by(25) {
+    let family = |first| {
         let children = String::from_iter((first..first + 25).map(insert));
-        rig.source_sql(&format!("INSERT INTO parent VALUES (4); {children} DELETE FROM parent WHERE id = 4"));
-    }
+        format!("INSERT INTO parent VALUES (4); {children} DELETE FROM parent WHERE id = 4;")
+    };
+    // In one script, the next rows follow each cascade at once.
+    rig.source_sql(&String::from_iter((100..600).step_by(25).map(family)));
     rig.catch_up(&[]);
 
     let expected = Vec::from_iter((100..600).flat_map(|id| [format!("{id} c"), format!("{id} d")]));

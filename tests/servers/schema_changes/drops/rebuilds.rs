@@ -131,7 +131,7 @@ fn a_statement_that_renames_columns_and_begins_a_rebuild_renames_the_saved_ones(
         let rows = rig.query(&format!("SELECT {columns} FROM up_$db.t_ms_dropped"));
         assert_eq!(rows, ["1 -1", "11 -11", "12 -12", "2 -2", "21 -21"], "{case}");
         let shown = rig.query("SHOW CREATE TABLE up_$db.t").concat();
-        let first = format!("`{}` int", &columns[..1]);
+        let first = format!("`{}` int", columns.split(',').next().unwrap());
         assert_says(shown.lines().find(|line| line.contains(&first)).unwrap(), &["positive"]);
     }
 }
