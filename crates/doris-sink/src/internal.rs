@@ -9,6 +9,7 @@ pub use crate::classify::{FatalCause, reports_overload};
 pub use crate::client::alter::create::report_copy;
 pub use crate::client::alter::{Alter, Altered};
 pub use crate::client::catalog::Catalog;
+pub use crate::client::catalog::column_ids::ColumnId;
 pub use crate::client::catalog::names::NameSum;
 pub use crate::client::catalog::partitions::{PartitionLister, PartitionVersion};
 pub use crate::client::checks::Checks;

@@ -266,6 +266,10 @@ pub(crate) fn txn_headers(credentials: &Credentials, operation: TxnOperation, tx
     headers
 }
 
+pub(crate) fn schema_path(database: &str, table: &str) -> String {
+    format!("/api/{}/{}/_schema", name_in_path(database), name_in_path(table))
+}
+
 pub(crate) fn label_state_path(database: &str, label: &str) -> String {
     format!("/api/{}/get_load_state?label={}", name_in_path(database), name_in_path(label))
 }

@@ -1,8 +1,10 @@
-//! A Doris table takes loads, but the statements that check its columns fail or hang.
+//! The checks of the columns of a Doris table: what they find, and what happens if they fail or hang.
 
-use millstream_tests::doris::{Fault, Op};
+use millstream_tests::doris::{Fault, Op, Profile, SimOptions};
 use millstream_tests::rig::Rig;
+use millstream_tests::server::{self, Flavor};
 
+use super::restores::close_gap;
 use super::statement_proxy::{EVERY_KIND, StatementProxy};
 use super::two_tables::{Recovery as _, on_mariadb};
 
@@ -98,4 +100,59 @@ fn a_load_that_a_start_commits_without_its_check_is_compared() {
     proxy.watch("", None);
     rig.launch();
     rig.assert_exact_after_wait(&["a"]);
+}
+
+const REPLACED: &str = "a column may have been dropped and added again in Doris";
+
+/// Stops the pipeline meanwhile, so that no check sees the table without the column.
+fn replace_column(rig: &Rig, table: &str, place: &str) {
+    rig.kill();
+    for change in ["DROP COLUMN n".to_owned(), format!("ADD COLUMN n INT {place}")] {
+        rig.sim().sql(&rig.expand(&format!("ALTER TABLE {table} {change}"))).unwrap();
+    }
+    rig.launch();
+}
+
+#[test]
+fn a_column_that_was_dropped_and_added_again_is_filled() {
+    for (profile, place) in [(Profile::V4_0, "AFTER id"), (Profile::V2_1, "")] {
+        let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+        let Some(rig) = Rig::create_with(server, server::database(), "DO 0", SimOptions::profile(profile)) else {
+            return;
+        };
+        rig.create_tables(&["a", "b"]);
+        rig.go_live();
+        let history = rig.history("a");
+
+        replace_column(&rig, "up_$db.a", place);
+        rig.catch_up(&[]);
+        assert_eq!(rig.query("SELECT id, n FROM up_$db.a"), ["1 0", "2 0"]);
+        assert_eq!(rig.history("a"), history);
+        assert_eq!(rig.engine_log().matches(REPLACED).count(), 1);
+    }
+}
+
+#[test]
+fn a_history_whose_column_was_dropped_and_added_again_has_a_gap() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+
+    replace_column(&rig, "log_$db.a", "");
+    rig.logs("lacks changes");
+    rig.assert_exact_after_wait(&["b"]);
+    close_gap(&rig, "a", "--rebuild");
+    rig.assert_tables_exact(&["a"]);
+}
+
+#[test]
+fn columns_of_the_user_and_changes_of_the_source_are_no_replacement() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+
+    rig.sim().sql(&rig.expand("ALTER TABLE up_$db.b ADD COLUMN mine INT AFTER id")).unwrap();
+    for change in ["DROP n, ADD n INT AFTER id", "CHANGE n v INT, CHANGE v n LONGTEXT"] {
+        rig.source_sql(&format!("ALTER TABLE a {change}"));
+        rig.catch_up(&[]);
+        assert!(!rig.engine_log().contains(REPLACED), "{change}");
+    }
 }

@@ -152,3 +152,87 @@ fn a_virtual_column_that_depends_on_the_time_zone_is_omitted() {
         assert_eq!(values(&rig, "t"), ["1 2024-01-01 02:00:00 it's ts 1"]);
     }
 }
+
+const HOURS: &str =
+    "CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP NULL, h INT AS (HOUR(ts)) VIRTUAL, n INT AS (id + 1) VIRTUAL);
+    INSERT INTO t (id, ts) VALUES (1, NULL)";
+const IN_SHANGHAI: &str = "SET time_zone = '+08:00'; INSERT INTO t (id, ts) VALUES (2, '2024-01-01 10:00:00')";
+
+#[test]
+fn a_replicated_virtual_column_leaves_its_targets_once_no_setting_uses_it() {
+    for flavor in [server::mysql(), Flavor::Mariadb1011] {
+        let Some(mut rig) = server::lease_of(flavor).and_then(|server| Rig::create(server, "gc_left", HOURS)) else {
+            continue;
+        };
+        rig.top = "[[table]]\nmatch = 'gc_left.t'\ncolumns.h = 'h'".to_owned();
+        rig.run_well();
+        assert_eq!(rig.columns("t"), "id ts h n");
+
+        rig.top.clear();
+        rig.source_sql(IN_SHANGHAI);
+        assert_says(&rig.expect("check", 0, ""), &[&omitted("gc_left.t", "h")]);
+        assert_says(&rig.run_well().stderr, &[&omitted("gc_left.t", "h")]);
+        rig.expect("run --until current --verify", 0, "");
+        assert_eq!(values(&rig, "t"), ["1  2", "2 2024-01-01 02:00:00 3"]);
+    }
+}
+
+#[test]
+fn a_virtual_column_that_begins_to_depend_on_the_time_zone_is_omitted() {
+    let Some(rig) = server::lease_of(server::mysql()).and_then(|server| Rig::create(server, "gc_later", HOURS)) else {
+        return;
+    };
+    rig.run_well();
+    rig.go_live();
+
+    rig.source_sql("ALTER TABLE t MODIFY n INT AS (HOUR(ts) + 1) VIRTUAL");
+    rig.source_sql(IN_SHANGHAI);
+    rig.catch_up(&[]);
+    assert_eq!(values(&rig, "t"), ["1 ", "2 2024-01-01 02:00:00"]);
+    rig.logs(&omitted("gc_later.t", "h, n"));
+}
+
+#[test]
+fn a_virtual_column_that_depends_on_the_time_zone_is_a_key_only_on_request() {
+    let table = "CREATE TABLE t (id INT NOT NULL, ts TIMESTAMP NOT NULL DEFAULT '2024-01-01 05:00:00',
+            h INT AS (HOUR(ts)) VIRTUAL NOT NULL, UNIQUE KEY hourly (id, h));
+        SET time_zone = '+08:00'; INSERT INTO t (id, ts) VALUES (1, '2024-01-01 09:00:00')";
+    for first_key in ["", "[[table]]\nmatch = 'gc_key.t'\nkey = ['id', 'h']"] {
+        let Some(mut rig) = server::lease_of(server::mysql()).and_then(|server| Rig::create(server, "gc_key", table))
+        else {
+            return;
+        };
+        rig.source_sql("GRANT LOCK TABLES ON gc_key.* TO repl");
+        rig.appends = false;
+        rig.top = first_key.to_owned();
+        rig.run_well();
+
+        rig.top.clear();
+        rig.run_well();
+        rig.source_sql(&format!("{IN_SHANGHAI}; DELETE FROM t WHERE id = 1"));
+        rig.expect("run --until current --verify", 0, "");
+        assert_eq!(rig.query("SELECT id, ts FROM up_$db.t"), ["2 2024-01-01 02:00:00"]);
+        assert!(!rig.columns("t").split(' ').any(|column| column == "h"));
+        rig.source_sql("DROP DATABASE gc_key");
+    }
+}
+
+#[test]
+fn a_virtual_column_is_omitted_only_once_its_input_is_a_timestamp() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, ts DATETIME, gone TIMESTAMP NULL,
+        month CHAR(7) AS (DATE_FORMAT(ts, '%Y-%m')) VIRTUAL, alive INT AS (IF(gone IS NULL, 1, 0)) VIRTUAL)";
+    for flavor in [server::mysql(), Flavor::Mariadb1011] {
+        let Some(rig) = server::lease_of(flavor).and_then(|server| Rig::create(server, "gc_input", table)) else {
+            continue;
+        };
+        rig.go_live();
+        rig.source_sql("INSERT INTO t (id, ts) VALUES (1, '2024-01-01 05:00:00')");
+        rig.catch_up(&[]);
+        assert_eq!(values(&rig, "t"), ["1 2024-01-01 05:00:00  2024-01 1"]);
+
+        rig.source_sql("SET time_zone = '+00:00'; ALTER TABLE t MODIFY ts TIMESTAMP NULL");
+        rig.logs(&omitted("gc_input.t", "month"));
+        rig.catch_up(&[]);
+        assert_eq!(rig.columns("t"), "id ts gone alive");
+    }
+}

@@ -152,7 +152,7 @@ impl Batch {
     }
 
     fn leftovers(&mut self, leftovers: &[Leftover]) -> Result<(), StoreError> {
-        self.removed.extend(leftovers.iter().map(|leftover| versions::key(&leftover.table)));
+        self.removed.extend(leftovers.iter().flat_map(|leftover| versions::keys(&leftover.table)));
         leftovers.iter().try_for_each(|Leftover { table, rescue }| self.set(key(LEFTOVER, table), Some(rescue)))
     }
 }
@@ -231,7 +231,7 @@ impl<B: Backend + ?Sized> Store<B> {
             TableWrite::Gone(name) => {
                 if let Some(renewal) = self.detached_table(&name.database, &name.table)?.filter(|renewal| !renewal.gone)
                 {
-                    batch.removed.extend(renewal.targets.iter().map(versions::key));
+                    batch.removed.extend(renewal.targets.iter().flat_map(versions::keys));
                     batch.set(key(DETACHED, name), Some(&DetachedTable { gone: true, ..renewal }))?;
                 }
             }
@@ -249,7 +249,7 @@ impl<B: Backend + ?Sized> Store<B> {
                     batch.request(name, Request::default())?;
                 }
                 for (target, _) in targets.iter().filter_map(|no| self.target(*no).ok()) {
-                    batch.removed.push(versions::key(&target.sink));
+                    batch.removed.extend(versions::keys(&target.sink));
                 }
                 batch.removed.extend(targets.iter().map(|no| state::target_key(*no)));
                 batch.removed.extend(targets.iter().flat_map(|no| keys_of(*no)));
@@ -311,8 +311,11 @@ impl<B: Backend + ?Sized> Store<B> {
                 quarantine: target.quarantine.clone(),
                 emptying: false,
             };
+            let tables = [&target.name, &stored.sink];
             if target.outdates_versions(notes) {
-                batch.removed.extend([&target.name, &stored.sink.clone()].map(versions::key));
+                batch.removed.extend(tables.into_iter().flat_map(versions::keys));
+            } else if target.altering.is_some() {
+                batch.removed.extend(tables.map(versions::columns_key));
             }
             let steps = target.altering.iter().flat_map(|change| &change.steps);
             for step in steps.clone() {
@@ -320,7 +323,7 @@ impl<B: Backend + ?Sized> Store<B> {
                 if let Step::Fill { from, .. } = step
                     && !from.stays
                 {
-                    batch.removed.push(versions::key(&from.sink));
+                    batch.removed.extend(versions::keys(&from.sink));
                 }
             }
             let marked = steps.filter_map(Step::appended_sequence).max();
@@ -350,7 +353,7 @@ impl<B: Backend + ?Sized> Store<B> {
             batch.removed.push(state::target_key(target.no));
             batch.removed.extend(keys_of(target.no));
             if renewal.gone {
-                batch.removed.push(versions::key(&target.sink));
+                batch.removed.extend(versions::keys(&target.sink));
             }
         }
         batch.removed.push(state::table_key(&renewal.name.database, &renewal.name.table));

@@ -1,6 +1,7 @@
-//! Stores what the health check last saw of each Doris table's partitions.
+//! Stores what the health check last saw of each Doris table's partitions and columns.
 //!
 //! The write that lets the pipeline itself replace a table also removes its entry, so no crash causes a false alarm.
+//! The columns have a key of their own, which the write before every schema change removes.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,17 @@ pub(crate) struct Versions {
     /// was empty has been loaded since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last: Option<i64>,
+    #[serde(skip)]
+    pub(crate) columns: Option<ColumnSums>,
+}
+
+/// Hashes of the columns that the pipeline loads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ColumnSums {
+    pub(crate) names: u64,
+    pub(crate) order: u64,
+    /// `None` if Doris does not tell the IDs.
+    pub(crate) ids: Option<u64>,
 }
 
 /// Describes any number of partitions in a fixed size.
@@ -34,13 +46,22 @@ pub(crate) struct PartitionSums {
     pub(crate) versions: u64,
 }
 
-pub(super) fn key(table: &QualifiedName) -> String {
+fn key(table: &QualifiedName) -> String {
     named("remark/versions/", &table.database, &table.table)
+}
+
+pub(super) fn columns_key(table: &QualifiedName) -> String {
+    named("remark/columns/", &table.database, &table.table)
+}
+
+pub(super) fn keys(table: &QualifiedName) -> [String; 2] {
+    [key(table), columns_key(table)]
 }
 
 impl<B: Backend + ?Sized> Store<B> {
     pub(crate) fn versions(&self, table: &QualifiedName) -> Result<Option<Versions>, StoreError> {
-        self.decoded(&key(table))
+        let Some(versions) = self.decoded(&key(table))? else { return Ok(None) };
+        Ok(Some(Versions { columns: self.decoded(&columns_key(table))?, ..versions }))
     }
 
     /// Replaces or removes entries, in one write.
@@ -51,6 +72,10 @@ impl<B: Backend + ?Sized> Store<B> {
             match versions {
                 Some(versions) => values.push(encode(&key(table), versions)?),
                 None => removed.push(key(table)),
+            }
+            match versions.as_ref().and_then(|versions| versions.columns) {
+                Some(columns) => values.push(encode(&columns_key(table), &columns)?),
+                None => removed.push(columns_key(table)),
             }
         }
         if tables.is_empty() { Ok(()) } else { self.stage(&values, &removed) }

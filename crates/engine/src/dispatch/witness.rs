@@ -74,7 +74,7 @@ impl Dispatcher {
             return Some(DoubtCause::Cascades);
         }
         let doubt = self.topology.doubt_of(target.no)?;
-        Some(doubt.cause).filter(|cause| *cause != DoubtCause::UncheckedLoad)
+        Some(doubt.cause).filter(|cause| !cause.is_in_doris())
     }
 
     /// Whether a history waits for its snapshot after a broken tie.

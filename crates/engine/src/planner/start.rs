@@ -13,7 +13,7 @@ use super::protection;
 use super::routes::Routing;
 use super::siblings::Siblings;
 use super::spec::{TableSpec, follow_configuration};
-use super::withholding;
+use super::{unlogged, withholding};
 use crate::checkpoint::migrate;
 use crate::checkpoint::{DoubtCause, PendingChanges, StoredState, StoredTable, TableNotes};
 use crate::config::{Changes, Config, NameCase};
@@ -72,6 +72,8 @@ pub(crate) struct StartPlan {
     pub(crate) unfit: Vec<(QualifiedName, String)>,
     /// Tables whose configured key has no unique index and has not been checked for duplicates yet.
     pub(crate) unproved: Vec<TableSchema>,
+    /// The volatile columns of each table.
+    pub(crate) volatile: BTreeMap<QualifiedName, Vec<String>>,
     keys: BTreeMap<QualifiedName, NewKey>,
 }
 
@@ -88,7 +90,8 @@ impl StartPlan {
         let Start { config, state, past, catalog, .. } = start;
         let originals = Originals::of(config, catalog.case, &state.columns(), &pending.detached, &pending.notes);
         let originals = originals.with_aliases(&pending.lineage.aliases);
-        let mut plan = Self { case: catalog.case, originals, ..Self::default() };
+        let volatile = unlogged::volatile_columns(catalog);
+        let mut plan = Self { case: catalog.case, originals, volatile, ..Self::default() };
         let left_out = state.left_out();
         let in_catalog: HashMap<_, _> = catalog.tables.iter().map(|t| (QualifiedName::of(&t.schema), t)).collect();
         let unusable: HashSet<_> =
@@ -213,7 +216,10 @@ impl StartPlan {
             && (!notes.is_shard() || upserts().next().is_none());
         let is_trust_removed = trusted_key::is_trusted(stored.index.as_deref())
             && !rules.capture().trusts_key(&key.database, &key.table, case);
-        if is_trust_removed && (now.has_identity() || may_lose_key) {
+        let volatile = self.volatile.get(&key).map_or(&[][..], Vec::as_slice);
+        let mut key_columns = stored.schema.key.iter().filter_map(|at| stored.schema.columns.get(*at));
+        let is_unreliable = configured.is_empty() && key_columns.any(|it| has_column_name(&it.name, volatile));
+        if (is_trust_removed || is_unreliable) && (now.has_identity() || may_lose_key) {
             let new = NewKey::of(now);
             let rekeyed = new.apply(&table).ok_or_else(|| rejected(format!("{key}: {CATCH_UP}")))?;
             now.key_codec(&start.catalog.collations).map_err(|e| rejected(e.to_string()))?;

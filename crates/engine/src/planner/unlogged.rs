@@ -1,13 +1,16 @@
 //! Decides which generated columns are omitted: the volatile ones, and all on a server that does not write them to the
 //! binlog.
 //!
-//! The decision is made when a column first appears, and is stored as [`ColumnDefault::Omitted`].
+//! The decision is stored as [`ColumnDefault::Omitted`].
+
+use std::collections::BTreeMap;
 
 use millstream_binlog::TableSchema;
 
 use crate::checkpoint::StoredTable;
 use crate::config::{Config, NameCase};
 use crate::name::QualifiedName;
+use crate::schema::catalog::Catalog;
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, has_column_name};
 use crate::schema::shape::ColumnHistory;
@@ -24,7 +27,7 @@ pub(crate) fn unused(
 ) -> Vec<(usize, String)> {
     let is_unreliable = |at: usize| match defaults.get(at) {
         Some(ColumnDefault::Generated { .. }) => omits_generated,
-        default => matches!(default, Some(ColumnDefault::Volatile { .. })),
+        _ => is_volatile(defaults, at),
     };
     let columns = schema.columns.iter().enumerate().filter(|(at, _)| is_unreliable(*at) && !schema.key.contains(at));
     let mut generated = Vec::from_iter(columns.map(|(at, column)| (at, column.name.clone())));
@@ -41,6 +44,21 @@ pub(crate) fn unused(
     generated
 }
 
+pub(crate) fn is_volatile(defaults: &[ColumnDefault], ordinal: usize) -> bool {
+    matches!(defaults.get(ordinal), Some(ColumnDefault::Volatile { .. }))
+}
+
+/// The volatile columns of each table that has any. The state does not tell them from other generated columns.
+pub(crate) fn volatile_columns(catalog: &Catalog) -> BTreeMap<QualifiedName, Vec<String>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for table in &catalog.tables {
+        for (_, column) in table.schema.columns.iter().enumerate().filter(|(at, _)| is_volatile(&table.defaults, *at)) {
+            all.entry(QualifiedName::of(&table.schema)).or_default().push(column.name.clone());
+        }
+    }
+    all
+}
+
 pub(crate) fn omit(defaults: &mut [ColumnDefault], ordinal: usize) {
     if let Some(default) = defaults.get_mut(ordinal) {
         *default = ColumnDefault::Omitted;
@@ -51,8 +69,8 @@ pub(crate) fn omitted_names(schema: &TableSchema, defaults: &[ColumnDefault]) ->
     hidden::omitted(schema, defaults).map(|(_, column)| column.name.clone()).collect()
 }
 
-/// Omits those `unused` columns of `now` that a statement has added, or that were omitted before it. `was` has each
-/// column's ordinal in `before`, and `in_targets` lists the columns that other shards load.
+/// Omits those `unused` columns of `now` that are volatile, that a statement has added, or that were omitted before it.
+/// `was` has each column's ordinal in `before`, and `in_targets` lists the columns that other shards load.
 pub(crate) fn follow(
     before: &StoredTable,
     now: &mut StoredTable,
@@ -69,7 +87,7 @@ pub(crate) fn follow(
             Some(earlier) => before.defaults.get(earlier) == Some(&ColumnDefault::Omitted),
             None => !has_column_name(&name, &replicated) && !has_column_name(&name, in_targets),
         };
-        if is_omitted {
+        if is_omitted || is_volatile(&now.defaults, at) {
             omit(&mut now.defaults, at);
         }
     }

@@ -12,8 +12,8 @@ use crate::schema::default::ColumnDefault;
 use crate::schema::hidden;
 use crate::schema::hidden::has_column_name;
 
-/// Omits the generated columns of a table from the catalog, except those that a setting uses or a Doris table has.
-/// A column that Doris only keeps after the source has dropped it does not count.
+/// Omits the generated columns of a table from the catalog, except those that a setting uses. One that is not volatile
+/// also stays if a Doris table has it, unless Doris only keeps it after the source has dropped it.
 pub(crate) async fn omit(
     config: &Config,
     case: NameCase,
@@ -30,7 +30,11 @@ pub(crate) async fn omit(
         };
         let in_doris = Vec::from_iter(found.columns.into_iter().map(|column| column.name));
         let kept = notes.targets.get(&target.name).kept.all();
-        unused.retain(|(_, name)| !has_column_name(name, &in_doris) || has_column_name(name, &kept));
+        unused.retain(|(at, name)| {
+            unlogged::is_volatile(&table.defaults, *at)
+                || !has_column_name(name, &in_doris)
+                || has_column_name(name, &kept)
+        });
     }
 
     for (ordinal, _) in unused {
@@ -52,7 +56,11 @@ pub(super) async fn check(config: &Config, catalog: &mut Catalog, found: &mut Fi
             let omitted = found.omitted.get(&name).map_or(&[][..], Vec::as_slice);
             let mut unused =
                 unlogged::unused(config, catalog.case, &table.schema, &table.defaults, &notes.shaped, omits_generated);
-            unused.retain(|(_, name)| has_column_name(name, omitted) || !has_column_name(name, stored));
+            unused.retain(|(at, name)| {
+                unlogged::is_volatile(&table.defaults, *at)
+                    || has_column_name(name, omitted)
+                    || !has_column_name(name, stored)
+            });
             unused.into_iter().for_each(|(ordinal, _)| unlogged::omit(&mut table.defaults, ordinal));
         } else if can_ask_doris {
             // The checks of Doris report why it does not answer.
@@ -111,10 +119,9 @@ fn volatile_warning(config: &Config, case: NameCase, table: &CatalogTable) -> Op
     let names = replicated(config, case, table, |_, default| matches!(default, ColumnDefault::Volatile { .. }))?;
 
     let name = QualifiedName::of(&table.schema);
-    let is_in_key =
-        table.schema.key.iter().any(|at| matches!(table.defaults.get(*at), Some(ColumnDefault::Volatile { .. })));
+    let is_in_key = table.schema.key.iter().any(|at| unlogged::is_volatile(&table.defaults, *at));
     let alternative = if is_in_key {
-        "give the table a primary key without them".to_owned()
+        "remove them from \"key\"".to_owned()
     } else {
         format!("exclude them: [[table]] match = \"{name}\", exclude = [{names}]")
     };

@@ -45,7 +45,7 @@ pub enum ColumnDefault {
     Excluded,
     /// A virtual column whose value in the binlog can differ from what a SELECT returns.
     ///
-    /// That matters only when the column first appears, so it is stored as [`Generated`](Self::Generated).
+    /// The catalog shows this at each start, so it is stored as [`Generated`](Self::Generated).
     #[serde(rename = "generated", skip_deserializing)]
     #[non_exhaustive]
     Volatile {

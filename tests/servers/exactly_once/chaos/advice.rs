@@ -109,7 +109,8 @@ pub(crate) fn resyncs_in(message: &str) -> impl Iterator<Item = String> {
     rests.filter_map(|rest| Some(format!("resync {}", rest.split_once('`')?.0)))
 }
 
-/// The log lines that report a new difference.
+/// The log lines that report a new difference, or a replaced column.
 pub(crate) fn alarms_in(log: &str) -> Vec<String> {
-    log.lines().filter(|line| line.contains("verification found a difference")).map(str::to_owned).collect()
+    let alarms = ["verification found a difference", "dropped and added again in Doris"];
+    log.lines().filter(|line| alarms.iter().any(|alarm| line.contains(alarm))).map(str::to_owned).collect()
 }

@@ -83,8 +83,13 @@ impl Condition {
 
     /// Whether the event can happen in this condition.
     pub(super) fn allows(self, event: &Event) -> bool {
-        // A backup is outdated only if its table has got a change since.
-        !matches!(event.action, Action::Restore) || matches!(self, Self::Live | Self::Stopped) || self.is_purged()
+        let is_current = matches!(self, Self::Live | Self::Stopped);
+        match event.action {
+            // A backup is outdated only if its table has got a change since.
+            Action::Restore => is_current || self.is_purged(),
+            Action::ReplaceColumn => is_current,
+            _ => true,
+        }
     }
 
     pub(super) const fn is_purged(self) -> bool {

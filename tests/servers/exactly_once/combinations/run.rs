@@ -174,7 +174,7 @@ impl<'s> Run<'s> {
         // Compare only the events that `check` can predict: it does not read the binlog, and does not guess renames.
         self.compare_prediction(|event| {
             // A restored target is named for its gap, but is not stopped.
-            !matches!(event.action, Action::Restore)
+            !matches!(event.action, Action::Restore | Action::ReplaceColumn)
                 && (condition.is_purged() && event.name != "rename_inputs"
                     || !matches!(event.action, Action::Source(_)))
         })?;
@@ -256,8 +256,10 @@ impl<'s> Run<'s> {
                 }
                 Action::SwitchOver => self.switch_over(),
                 Action::Restore if number == 0 => self.restore_targets()?,
+                Action::ReplaceColumn if number == 0 => self.replace_columns()?,
                 Action::Erase => statements += &super::requests::delete_quiet_row(cell),
                 Action::Restore
+                | Action::ReplaceColumn
                 | Action::RotatePasswords
                 | Action::Wait
                 | Action::EditAndUndo(_)
@@ -357,6 +359,24 @@ impl<'s> Run<'s> {
                 gaps.is_ok_and(|status| names.iter().all(|name| status["gaps"].to_string().contains(name)))
             });
         if is_reported { Ok(()) } else { Err("a restored target has no gap".to_owned()) }
+    }
+
+    fn replace_columns(&mut self) -> Result<(), Stop> {
+        self.pipeline.command(if self.pipeline.is_running() { "wait" } else { "run --until current" })?;
+        for target in self.cells.iter().map(|cell| cell.targets()[0].to_string()) {
+            let columns = self.rig.sim().sql(&format!("DESC {target}")).unwrap();
+            let column = columns.iter().find(|column| column[0].as_deref() == Some("a")).unwrap();
+            let doris_type = column[1].as_deref().unwrap();
+            for change in ["DROP COLUMN a".to_owned(), format!("ADD COLUMN a {doris_type}")] {
+                self.rig.sim().sql(&format!("ALTER TABLE {target} {change}")).unwrap();
+            }
+        }
+
+        // Otherwise, each table has its turn within five minutes.
+        if self.pipeline.is_running() {
+            self.pipeline.attempt("wait --timeout 5s")?;
+        }
+        Ok(())
     }
 
     /// If `resync` rejects the options for this kind of target, it must advise `--rebuild`.

@@ -139,6 +139,11 @@ fn restored() {
     run("live,stopped/doris_restore/plain,history,shard,keep_deleted+partitioned");
 }
 
+#[test(long)]
+fn replaced_column() {
+    run("live,stopped/doris_replace_column/plain,history,shard,filter+mask,keep_deleted,mirror");
+}
+
 #[test]
 fn switched_over() {
     run("rebuilding,quarantined/switchover/plain,history,shard,filter+mask,keep_deleted,mirror");

@@ -275,3 +275,18 @@ fn a_shard_is_not_complete_while_another_pipeline_copies_the_table() {
     rig.sim().clear_knobs();
     rig.until("the notice", || blocked().contains("quarantined"));
 }
+
+#[test]
+fn a_short_run_notices_that_a_table_of_several_pipelines_was_truncated() {
+    let Some(rig) = shared_cluster() else { return };
+    let pipelines = ["cut_a", "cut_b"].map(|name| rig.merging(rig.server.leased(), name, "{db}", false));
+    for pipeline in pipelines.iter().chain(&pipelines) {
+        pipeline.run();
+    }
+
+    rig.sim().sql("TRUNCATE TABLE ods.merged").unwrap();
+    for pipeline in &pipelines {
+        pipeline.command(&["run", "--until", "current"]);
+        pipeline.command(&["status"]).expect(0, &["ods.merged", "was replaced in Doris"]);
+    }
+}

@@ -1,5 +1,6 @@
 //! Looks up databases and tables, and reads the cluster's version and settings.
 
+pub(crate) mod column_ids;
 pub(crate) mod names;
 pub(crate) mod partitions;
 pub(crate) mod replicas;

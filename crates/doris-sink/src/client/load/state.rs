@@ -137,7 +137,7 @@ impl DorisClient {
     }
 
     /// Sends a GET request to an FE, which may redirect it to the master.
-    async fn ask_frontend(&self, frontend: &Endpoint, path: &str) -> Result<(u16, bytes::Bytes), SinkError> {
+    pub(crate) async fn ask_frontend(&self, frontend: &Endpoint, path: &str) -> Result<(u16, bytes::Bytes), SinkError> {
         let mut endpoint = frontend.clone();
         let mut target = path.to_owned();
         for _ in 0..MAX_HOPS {

@@ -45,6 +45,8 @@ pub(crate) enum DoubtCause {
     UnseenWrites,
     Cascades,
     UncheckedLoad,
+    /// A column was dropped and added again in Doris.
+    ReplacedColumn,
     /// A newer copy of the state may have deleted rows of a mirror, and compaction removes all traces of that.
     OldState,
     SourceRestart,
@@ -82,6 +84,7 @@ impl DoubtCause {
             Self::UnseenWrites => "a logged statement that can fire a trigger",
             Self::Cascades => "foreign key cascades",
             Self::UncheckedLoad => "a load during a change of its columns",
+            Self::ReplacedColumn => "the replacement of one of its columns in Doris",
             Self::OldState => "a start from an old copy of the state",
             Self::SourceRestart => "a restart of the source",
             Self::ReplicationSettings => "a time in which the source's binlog omitted its changes",
@@ -110,13 +113,18 @@ impl DoubtCause {
         matches!(self, Self::Migration | Self::DerivedValues)
     }
 
+    /// Whether the target may have changed, and not the source table.
+    pub(crate) const fn is_in_doris(self) -> bool {
+        matches!(self, Self::UncheckedLoad | Self::ReplacedColumn)
+    }
+
     pub(crate) const fn is_found_at_start(self) -> bool {
         matches!(self, Self::SourceRestart | Self::Upgrade)
     }
 
     /// Whether the target may already have been wrong at its earlier watermarks.
     pub(crate) const fn reaches_back(self) -> bool {
-        matches!(self, Self::AcceptedTransactions | Self::ReplicationSettings | Self::BinlogGap)
+        matches!(self, Self::AcceptedTransactions | Self::ReplicationSettings | Self::BinlogGap | Self::ReplacedColumn)
     }
 }
 

@@ -71,7 +71,7 @@ impl Driver<'_> {
 
         let wants_barrier = !self.core.background.postpones_barrier()
             && !self.blocking.burst.goes_first(Instant::now())
-            && self.core.wants_barrier()
+            && (self.core.wants_barrier() || self.core.due_omissions().next().is_some())
             && are_late_tables_stuck(&self.core.dispatcher);
         self.pausing = !self.shutdown.has_begun()
             && (self.core.dispatcher.statement_awaits_commits()
@@ -117,6 +117,9 @@ impl Driver<'_> {
             if self.core.dispatcher.statement_awaits_commits() {
                 self.apply_pending_statement(CursorId::Main, proof).await?;
             } else {
+                for table in Vec::from_iter(self.core.due_omissions()) {
+                    self.core.omit_columns_of(table, proof)?;
+                }
                 self.core.barrier(proof)?;
                 self.core.background.last_barrier = Some(Instant::now());
             }

@@ -83,7 +83,7 @@ pub(crate) async fn build<'r>(
         unanswered,
         ..
     } = layout;
-    let StartPlan { tables, appeared, routing, originals, .. } = plan;
+    let StartPlan { tables, appeared, routing, originals, volatile, .. } = plan;
     let topology = executor.into_topology();
     let targets = Vec::from_iter(routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)));
 
@@ -198,6 +198,7 @@ pub(crate) async fn build<'r>(
             dialect,
             released,
             omits_generated,
+            volatile,
         }),
         inherited: Inherited {
             may_skip_binlog: pending.may_skip_binlog,

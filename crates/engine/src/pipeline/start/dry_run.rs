@@ -1,6 +1,6 @@
 //! Implements `millstream check`: the preflight checks, then the steps of a start on an in-memory copy of the state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tracing::instrument::WithSubscriber as _;
@@ -308,6 +308,7 @@ impl DryRun<'_> {
         let preparer = TablePreparer {
             dialect: ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?),
             omits_generated: hidden::omits_generated(control.version()),
+            volatile: BTreeMap::new(),
             config: config.clone(),
             client: known.doris.clone(),
             claims: None,

@@ -129,6 +129,8 @@ pub(crate) struct TablePreparer {
     pub(crate) released: ReleasedTargets,
     /// Whether the server omits generated columns from the binlog.
     pub(crate) omits_generated: bool,
+    /// The volatile columns of each table as of the start.
+    pub(crate) volatile: BTreeMap<QualifiedName, Vec<String>>,
 }
 
 impl TablePreparer {

@@ -146,7 +146,7 @@ pub(super) async fn table(
                 && !short_years.contains(&indexes.text(row, "name")),
         })
         .collect();
-    let Keys { key, index, prefix_column, unique } = keys(&schema, &parts);
+    let Keys { key, index, prefix_column, unique } = keys(&schema, &defaults, &parts);
     schema.key = key;
 
     if problems.is_empty() {

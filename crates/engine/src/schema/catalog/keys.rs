@@ -6,6 +6,7 @@ use super::table::{CatalogTable, UniqueIndex, is_identity};
 use crate::config::{column_names, is_key};
 use crate::key::can_be_key;
 use crate::schema::ddl::create::UniqueKey;
+use crate::schema::default::ColumnDefault;
 use crate::schema::trusted_key::NO_INDEX;
 
 /// A row of `information_schema.STATISTICS`.
@@ -25,8 +26,8 @@ pub(super) struct Keys {
 }
 
 /// Chooses the key that identifies rows. Prefers one that supports range scans, then the primary key, then the fewest
-/// columns, then the first name.
-pub(super) fn keys(schema: &TableSchema, parts: &[IndexPart<'_>]) -> Keys {
+/// columns, then the first name. The binlog does not identify rows by a volatile column.
+pub(super) fn keys(schema: &TableSchema, defaults: &[ColumnDefault], parts: &[IndexPart<'_>]) -> Keys {
     let mut keys = Keys::default();
     let ordinal = |part: &IndexPart<'_>| schema.columns.iter().position(|c| Some(c.name.as_str()) == part.column);
     for index in parts.chunk_by(|a, b| a.index == b.index) {
@@ -50,7 +51,8 @@ pub(super) fn keys(schema: &TableSchema, parts: &[IndexPart<'_>]) -> Keys {
     };
     let primary = rank(&keys.key, &keys.prefix_column);
     let fit = |u: &&UniqueIndex| (rank(&u.columns, &u.prefix_column), u.columns.len(), u.name.clone());
-    let chosen = keys.unique.iter().min_by_key(fit);
+    let is_volatile = |at: &usize| matches!(defaults.get(*at), Some(ColumnDefault::Volatile { .. }));
+    let chosen = keys.unique.iter().filter(|u| !u.columns.iter().any(is_volatile)).min_by_key(fit);
     if let Some(chosen) = chosen.filter(|u| keys.key.is_empty() || rank(&u.columns, &u.prefix_column) < primary) {
         keys.key.clone_from(&chosen.columns);
         keys.index = Some(chosen.name.clone());
@@ -71,7 +73,7 @@ impl CatalogTable {
             }));
         }
 
-        let Keys { key, index, prefix_column, unique } = keys(&self.schema, &parts);
+        let Keys { key, index, prefix_column, unique } = keys(&self.schema, &self.defaults, &parts);
         self.schema.key = key;
         self.index = index;
         self.prefix_column = prefix_column;
@@ -188,7 +190,7 @@ mod tests {
             (vec![part("e", None, true), part("e", Some("a"), true)], vec![], None, 0),
             (vec![], vec![], None, 0),
         ] {
-            let found = keys(&schema, &parts);
+            let found = keys(&schema, &[], &parts);
             assert_eq!((found.key, found.index.as_deref(), found.unique.len()), (key, index, unique), "{parts:?}");
         }
     }

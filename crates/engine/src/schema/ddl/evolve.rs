@@ -12,7 +12,7 @@ use crate::schema::ddl::literal::Literal;
 use crate::schema::ddl::old_rows::{OldValue, derive};
 use crate::schema::ddl::resolve::Resolver;
 use crate::schema::ddl::values::{Conversion, Kept, Proof, proof, reads_the_same};
-use crate::schema::ddl::volatile::Words;
+use crate::schema::ddl::volatile::{Words, is_timestamp};
 use crate::schema::default::ColumnDefault;
 use crate::schema::details::{Inputs, TableCollation, TableDetails};
 use crate::schema::exact::labels;
@@ -501,6 +501,15 @@ impl Table<'_> {
         }
     }
 
+    /// Whether a column becomes a `TIMESTAMP` that a generated one may read. Only the catalog has their expressions.
+    fn may_make_volatile(&self) -> bool {
+        let becomes_timestamp = |item: &Item| {
+            let before = item.was.and_then(|was| self.known.schema.columns.get(was));
+            is_timestamp(&item.column) && before.is_some_and(|before| !is_timestamp(before))
+        };
+        self.known.defaults.iter().any(ColumnDefault::is_generated) && self.items.iter().any(becomes_timestamp)
+    }
+
     fn finish(mut self, alter: &AlterTable) -> Option<Evolution> {
         let known = self.known;
         let find = |items: &[Item], name: &str| items.iter().position(|item| same(&item.column.name, name));
@@ -520,6 +529,10 @@ impl Table<'_> {
             }
             self.mark_if_volatile(definition);
         }
+        if self.may_make_volatile() {
+            return None;
+        }
+
         for clause in &alter.clauses {
             if let Clause::AddsKey(names) = clause {
                 key = Some(names.iter().map(|name| find(&self.items, name)).collect::<Option<_>>()?);

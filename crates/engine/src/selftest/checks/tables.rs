@@ -9,6 +9,7 @@ use crate::selftest::check::{Check, Scope};
 use crate::selftest::context::Context;
 use crate::selftest::table::{Change, INT, Table, column};
 use crate::selftest::verdict::{Verdict, ensure, expect};
+use crate::sink::doris::patience::TABLE_TIMEOUT;
 
 pub(super) const CHECKS: &[Check] = &[
     Check::new(
@@ -38,7 +39,7 @@ pub(super) const CHECKS: &[Check] = &[
     ),
     Check::new(
         "tables.column_check",
-        "one query shows whether a target has lost a column",
+        "Doris shows whether a target has lost a column, also if it was added again",
         "a column that is dropped in Doris may not be noticed, or each epoch describes every table",
         |cx| Box::pin(column_check(cx)),
     ),
@@ -107,9 +108,16 @@ async fn empty(cx: &Context<'_>) -> Verdict {
 async fn column_check(cx: &Context<'_>) -> Verdict {
     let table = Table::with(cx, Mode::Upsert, &[column("größe", INT), column("Count", INT)]).await?;
     expect_names(cx, table.name(), &["id", "größe", "Count"]).await?;
-    apply(&table, SchemaStep::Drop { name: "Count".to_owned() }).await?;
+    let before = cx.client.catalog().column_ids(cx.database, table.name(), TABLE_TIMEOUT).await?;
+    apply(&table, SchemaStep::Drop { name: "größe".to_owned() }).await?;
     cx.client.catalog().catch_up().await?;
-    expect_names(cx, table.name(), &["id", "größe"]).await
+    expect_names(cx, table.name(), &["id", "Count"]).await?;
+
+    apply(&table, SchemaStep::Add { name: "größe".to_owned(), doris_type: DorisType::Int, default: None }).await?;
+    let now = cx.client.catalog().column_ids(cx.database, table.name(), TABLE_TIMEOUT).await?;
+    let kept = now.iter().filter(|column| column.id.is_some() && before.contains(column));
+    let expected: &[&str] = if before.iter().all(|column| column.id.is_some()) { &["id", "Count"] } else { &[] };
+    expect("the columns that have kept their ID", Vec::from_iter(kept.map(|column| column.name.as_str())), expected)
 }
 
 async fn expect_names(cx: &Context<'_>, table: &str, names: &[&str]) -> Verdict {

@@ -253,15 +253,7 @@ impl DroppedRows<'_> {
                 self.target
             )));
         }
-        let mut steps = Vec::from_iter(columns.iter().flat_map(|column| steps_for(&found.columns, column)));
-        if find(&found.columns, MAY_BE_DELETED).is_none() {
-            steps.push(SchemaStep::Add {
-                name: MAY_BE_DELETED.to_owned(),
-                doris_type: DorisType::Boolean,
-                default: None,
-            });
-        }
-        for step in steps {
+        for step in Vec::from_iter(columns.iter().flat_map(|column| steps_for(&found.columns, column))) {
             self.client.alter().alter_table((database, name), &step, "", JOB_WAIT).await?;
         }
         Ok(())

@@ -28,6 +28,8 @@ pub(super) enum Action {
     Doris(fn(&str) -> String),
     /// The target is restored from a backup that lacks an update.
     Restore,
+    /// A column is dropped in Doris, and added again at once.
+    ReplaceColumn,
     /// A row is damaged in Doris, and `resync` with these options must repair it.
     Resync(&'static str),
     /// A restart with other settings for the test case.
@@ -76,7 +78,7 @@ impl Event {
     }
 
     pub(super) const fn is_in_doris(&self) -> bool {
-        matches!(self.action, Action::Doris(_) | Action::Restore)
+        matches!(self.action, Action::Doris(_) | Action::Restore | Action::ReplaceColumn)
     }
 
     /// The name of the event's group. Events in the same group can share a pipeline.
@@ -84,9 +86,12 @@ impl Event {
         match self.action {
             Action::Source(_) | Action::Doris(_) | Action::Resync(_) | Action::Erase | Action::RepairRange => "tables",
             Action::Settings(_) | Action::EditAndUndo(_) => "settings",
-            Action::Restart(_) | Action::RotatePasswords | Action::SwitchOver | Action::Restore | Action::Wait => {
-                self.name
-            }
+            Action::Restart(_)
+            | Action::RotatePasswords
+            | Action::SwitchOver
+            | Action::Restore
+            | Action::ReplaceColumn
+            | Action::Wait => self.name,
         }
     }
 }

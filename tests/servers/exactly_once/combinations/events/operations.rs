@@ -8,6 +8,7 @@ pub(super) const EVENTS: &[Event] = &[
     Event::new("doris_drop_column", Action::Doris(|target| format!("ALTER TABLE {target} DROP COLUMN a"))),
     // The backup needs a successful `wait`, which the gap of a bad value prevents.
     Event::new("doris_restore", Action::Restore).only(|kind| !kind.has(Never) && !kind.has(BadValue)),
+    Event::new("doris_replace_column", Action::ReplaceColumn).only(|kind| !kind.has(Never) && !kind.has(BadValue)),
     Event::new("resync", Action::Resync("")),
     Event::new("resync_sweep", Action::Resync("--sweep")),
     Event::new("resync_rebuild", Action::Resync("--rebuild")),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use millstream_doris_sink::internal::FoundTable;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::Tracking;
 use super::slow_versions::SlowVersions;
@@ -13,13 +13,15 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::pipeline::driver::Core;
+use crate::pipeline::driver::loads::schema_check::watched;
 use crate::pipeline::tables::prepare::changed_in_doris;
 use crate::planner::Target;
 use crate::reason::StopReason;
-use crate::sink::batch::attached_target::AttachedTarget;
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::doris::checks::schema_check::{Checked, TableRole, unreadable};
-use crate::sink::doris::checks::versions;
 use crate::sink::doris::checks::versions::{Answer, BRIEFLY, Found, Question, Verdict};
+use crate::sink::doris::checks::{target_check, versions};
+use crate::sink::doris::patience::TABLE_TIMEOUT;
 use crate::topology::{FailureScope, TableEvent, TargetFailure};
 
 /// Every table has its turn within this many regular checks, which is five minutes.
@@ -91,6 +93,13 @@ impl VersionChecks {
     /// Stores the gaps, and only then the versions that would hide them.
     pub(in crate::pipeline::driver) fn store(&mut self, run: &mut Core<'_>) -> Result<(), RunError> {
         for (no, Replacement { verdict, definition }) in core::mem::take(&mut self.replaced) {
+            if matches!(verdict, Verdict::ColumnReplaced { .. }) {
+                let topology = run.dispatcher.topology();
+                if let (Ok(destination), Ok(source)) = (topology.destination(no), topology.source_of(no)) {
+                    let table = &destination.name;
+                    tracing::warn!(%table, %source, "a column may have been dropped and added again in Doris");
+                }
+            }
             if let Some(event) = verdict.event(no) {
                 run.apply(event)?;
             }
@@ -148,6 +157,9 @@ impl Tracking<'_> {
     pub(super) fn question(&self, target: &AttachedTarget) -> Option<(TargetNo, Question)> {
         let mut question = Question::of(target.no, self.dispatcher.topology(), self.store).ok()?;
         question.last = self.last_change(target);
+        if let Writer::Doris { plan, .. } = &target.writer {
+            question.add_columns(plan);
+        }
         Some((target.lane(), question))
     }
 
@@ -215,7 +227,8 @@ impl Tracking<'_> {
             }
             self.watermarks.versions.asked.insert(lane, (!matches!(answer, Answer::Failed(_)), Instant::now()));
             match answer {
-                Answer::Found(Found { versions: now, verdict, definition }) => {
+                Answer::Found(Found { versions: now, verdict, definition, unread_columns }) => {
+                    checked.degraded = checked.degraded.take().or(unread_columns);
                     if verdict != Verdict::Intact {
                         let members = self.dispatcher.topology().shards_of(&question.table).map(|(no, _)| no);
                         for no in members.chain([target.no]) {
@@ -248,9 +261,11 @@ impl Tracking<'_> {
             |it: &Question| it.before.as_ref().is_none_or(|before| it.last.is_none() || before.last != it.last);
         let mut lanes = self.steady_lanes();
         lanes.retain(|lane, _| !self.watermarks.versions.slow.has(*lane));
+        let merged = lanes.values().filter(|target| has_reached_goal && target.shared_lane.is_some());
+        let merged = Vec::from_iter(merged.filter_map(|target| watched(self.sink, target)));
         let all = lanes.into_values().filter_map(|target| self.question(target));
         let (outdated, others): (Vec<_>, Vec<_>) =
-            all.filter(|(_, it)| !is_shared(it.table.clone())).partition(|(_, it)| is_outdated(it));
+            all.filter(|(_, it)| has_reached_goal || !is_shared(it.table.clone())).partition(|(_, it)| is_outdated(it));
         let questions: Questions = outdated.into_iter().chain(others).take(count).unzip();
         let Some(client) = self.preparer.client.clone() else { return };
         let answers = if has_reached_goal {
@@ -258,6 +273,15 @@ impl Tracking<'_> {
         } else {
             versions::check_briefly(&client, &questions.1, BRIEFLY.1).await
         };
-        self.versions_read(questions, answers, &mut Checked::default());
+
+        let mut checked = Checked::default();
+        if let Some(ledger) = self.preparer.claims.clone()
+            && timeout(TABLE_TIMEOUT, Box::pin(target_check::copies(&client, &ledger, &merged, &mut checked)))
+                .await
+                .is_err()
+        {
+            checked = Checked::failed(&merged, "Doris does not answer");
+        }
+        self.versions_read(questions, answers, &mut checked);
     }
 }

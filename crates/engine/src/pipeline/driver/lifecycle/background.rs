@@ -100,6 +100,8 @@ pub(crate) struct Background {
     pub(super) has_extra_sessions: bool,
     /// When the stream last paused to add or resync tables.
     pub(crate) last_barrier: Option<Instant>,
+    /// The tables that lose generated columns once they are ready for a schema change.
+    pub(super) omissions: BTreeSet<QualifiedName>,
 }
 
 impl Background {

@@ -7,11 +7,12 @@ use core::convert::Infallible;
 use core::time::Duration;
 
 use millstream_doris_sink::internal::{FoundTable, PartitionVersion};
-use millstream_doris_sink::{DorisClient, SinkError};
+use millstream_doris_sink::{DorisClient, SinkError, TargetTable};
 use tokio::time::{Instant, timeout};
 
-use crate::checkpoint::DynStore;
+use super::replaced_columns;
 use crate::checkpoint::versions::{PartitionSums, Versions};
+use crate::checkpoint::{DoubtCause, DynStore};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::name::QualifiedName;
@@ -29,11 +30,13 @@ pub(crate) const BRIEFLY: (usize, Duration) = (200, Duration::from_secs(1));
 pub(crate) const SLOW: Duration = Duration::from_secs(1);
 
 /// How many tables one request asks about, in a check of more than that.
-const AT_ONCE: usize = 16;
+pub(super) const AT_ONCE: usize = 16;
 
 pub(crate) struct Question {
     pub(crate) table: QualifiedName,
-    is_history: bool,
+    pub(super) is_history: bool,
+    /// The names of the loaded columns, in lower case and sorted. If empty, only the partitions are checked.
+    pub(super) loaded: Vec<String>,
     pub(crate) before: Option<Versions>,
     /// The present value of [`Versions::last`].
     pub(crate) last: Option<i64>,
@@ -53,13 +56,26 @@ impl Question {
             && topology.shards_of(&table).any(|(no, _)| matches!(store.last_sequence(no), Ok(Some(_))));
         let is_newly_loaded = has_first_shard_rows || destination.shard.is_none() && destination.sweep.is_some();
         let last = topology.last_change(no, store.last_sequence(no)?);
-        Ok(Self { table, is_history: destination.mode.is_history(), before, last, is_newly_loaded })
+        Ok(Self { table, is_history: destination.mode.is_history(), loaded: Vec::new(), before, last, is_newly_loaded })
     }
 
     /// The question about the upsert table that a rebuild replaces.
     pub(crate) fn of_old_table(table: &QualifiedName, store: &DynStore<'_>) -> Result<Self, RunError> {
         let before = store.versions(table)?;
-        Ok(Self { table: table.clone(), is_history: false, before, last: None, is_newly_loaded: false })
+        Ok(Self {
+            table: table.clone(),
+            is_history: false,
+            loaded: Vec::new(),
+            before,
+            last: None,
+            is_newly_loaded: false,
+        })
+    }
+
+    /// Also asks whether one of the columns of `plan` was replaced.
+    pub(crate) fn add_columns(&mut self, plan: &TargetTable) {
+        self.loaded = plan.columns.iter().map(|column| column.name.to_lowercase()).collect();
+        self.loaded.sort();
     }
 }
 
@@ -72,6 +88,10 @@ pub(crate) enum Verdict {
     Replaced,
     /// It has lost writes.
     WentBack,
+    /// It has its partitions, but a column has probably lost its values.
+    ColumnReplaced {
+        is_history: bool,
+    },
 }
 
 impl Verdict {
@@ -80,7 +100,11 @@ impl Verdict {
         match self {
             Self::Intact | Self::StillEmpty => None,
             Self::Replaced => Some(TableEvent::ReplacedInDoris(no)),
-            Self::WentBack => Some(TableEvent::WentBack(no)),
+            Self::ColumnReplaced { is_history: false } => {
+                Some(TableEvent::TargetDoubted(no, DoubtCause::ReplacedColumn))
+            }
+            // The source no longer has the values of a history.
+            Self::WentBack | Self::ColumnReplaced { is_history: true } => Some(TableEvent::WentBack(no)),
         }
     }
 }
@@ -90,6 +114,8 @@ pub(crate) struct Found {
     pub(crate) verdict: Verdict,
     /// The table's present definition, unless it is intact.
     pub(crate) definition: Option<Box<FoundTable>>,
+    /// Why its columns could not be read.
+    pub(crate) unread_columns: Option<String>,
 }
 
 pub(crate) enum Answer {
@@ -126,7 +152,7 @@ fn remembered(mut partitions: Vec<PartitionVersion>, last: Option<i64>) -> Versi
     let newest = partitions.iter().max_by_key(|it| &it.name).map(|it| it.id);
     partitions.sort_by_cached_key(|it| (Some(it.id) == newest, it.version > 1, it.time.clone(), it.name.clone()));
     let partitions = partitions.into_iter().rev().take(REMEMBERED).map(|it| (it.name, it.id, it.version)).collect();
-    Versions { partitions, all, last }
+    Versions { partitions, all, last, columns: None }
 }
 
 fn sums<'p>(partitions: impl Iterator<Item = &'p PartitionVersion> + Clone) -> Option<PartitionSums> {
@@ -154,7 +180,7 @@ fn compare_sums(before: &PartitionSums, now: &[PartitionVersion]) -> Difference 
     }
 }
 
-fn has_writes(versions: &Versions) -> bool {
+pub(super) fn has_writes(versions: &Versions) -> bool {
     versions.partitions.iter().any(|(.., version)| *version > 1)
 }
 
@@ -219,8 +245,9 @@ pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Ans
         Verdict::Intact => None,
         _ => client.catalog().find_table(database, table).await?.map(Box::new),
     };
-    let versions = remembered(now, question.last);
-    Ok(Answer::Found(Found { versions, verdict, definition }))
+    let columns = if verdict == Verdict::Intact { before.columns } else { None };
+    let versions = Versions { columns, ..remembered(now, question.last) };
+    Ok(Answer::Found(Found { versions, verdict, definition, unread_columns: None }))
 }
 
 fn answer_or_error(result: Result<Answer, SinkError>) -> Answer {
@@ -241,11 +268,19 @@ pub(crate) async fn check_patiently(client: &DorisClient, question: &Question) -
         client.catalog().catch_up().await?;
         ask(client, question).await
     };
-    answer_or_error(asked.await)
+    let mut answer = answer_or_error(asked.await);
+    Box::pin(replaced_columns::ask(client, question, &mut answer)).await;
+    answer
 }
 
 /// Answers the first `questions`, until `limit` has passed. The session must have caught up with the master FE.
 pub(crate) async fn check(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
+    let mut answers = check_partitions(client, questions, limit).await;
+    Box::pin(replaced_columns::check(client, questions, &mut answers, limit)).await;
+    answers
+}
+
+async fn check_partitions(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
     let began = Instant::now();
     let has_baseline = |question: &&Question| question.before.is_some();
     let mut lister = None;
@@ -287,8 +322,8 @@ fn if_intact(question: &Question, before: &Versions, now: Vec<PartitionVersion>)
         return None;
     }
 
-    let versions = remembered(now, question.last);
-    Some(Answer::Found(Found { versions, verdict: Verdict::Intact, definition: None }))
+    let versions = Versions { columns: before.columns, ..remembered(now, question.last) };
+    Some(Answer::Found(Found { versions, verdict: Verdict::Intact, definition: None, unread_columns: None }))
 }
 
 /// The check of a start or a stop.
@@ -311,7 +346,10 @@ pub(crate) async fn check_concurrently(client: &DorisClient, questions: &[Questi
         Ok::<_, Infallible>(answer)
     })
     .await;
-    answers.into_iter().map_while(|answer| answer).collect()
+
+    let mut answers = Vec::from_iter(answers.into_iter().map_while(|answer| answer));
+    Box::pin(replaced_columns::check(client, questions, &mut answers, limit)).await;
+    answers
 }
 
 async fn catches_up(client: &DorisClient, limit: Duration) -> bool {
