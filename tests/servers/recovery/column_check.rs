@@ -104,13 +104,12 @@ fn a_load_that_a_start_commits_without_its_check_is_compared() {
 
 const REPLACED: &str = "a column may have been dropped and added again in Doris";
 
-/// Stops the pipeline meanwhile, so that no check sees the table without the column.
+/// Kills an attached pipeline first, so that no check sees the table without the column.
 fn replace_column(rig: &Rig, table: &str, place: &str) {
     rig.kill();
     for change in ["DROP COLUMN n".to_owned(), format!("ADD COLUMN n INT {place}")] {
         rig.sim().sql(&rig.expand(&format!("ALTER TABLE {table} {change}"))).unwrap();
     }
-    rig.launch();
 }
 
 #[test]
@@ -125,6 +124,7 @@ fn a_column_that_was_dropped_and_added_again_is_filled() {
         let history = rig.history("a");
 
         replace_column(&rig, "up_$db.a", place);
+        rig.launch();
         rig.catch_up(&[]);
         assert_eq!(rig.query("SELECT id, n FROM up_$db.a"), ["1 0", "2 0"]);
         assert_eq!(rig.history("a"), history);
@@ -133,11 +133,41 @@ fn a_column_that_was_dropped_and_added_again_is_filled() {
 }
 
 #[test]
+fn a_later_statement_of_the_source_does_not_hide_a_replaced_column() {
+    for (statement, table) in [("ALTER TABLE a ADD z INT, RENAME COLUMN v TO w", "a"), ("RENAME TABLE a TO c", "c")] {
+        let Some(rig) = on_mariadb() else { return };
+        rig.go_live();
+
+        replace_column(&rig, "up_$db.a", "");
+        rig.source_sql(statement);
+        rig.go_live();
+        assert_eq!(rig.query(&format!("SELECT id, n FROM up_$db.{table}")), ["1 0", "2 0"], "{statement}");
+    }
+}
+
+#[test]
+fn a_running_pipeline_remembers_the_columns_that_an_alter_does_not_change() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+
+    // No check may see the table without the column.
+    let mut engine = rig.detach();
+    engine.signal("STOP").unwrap();
+    replace_column(&rig, "up_$db.a", "");
+    engine.signal("CONT").unwrap();
+    rig.adopt(engine);
+    rig.source_sql("ALTER TABLE a ADD z INT");
+    rig.catch_up(&[]);
+    assert_eq!(rig.query("SELECT id, n FROM up_$db.a"), ["1 0", "2 0"]);
+}
+
+#[test]
 fn a_history_whose_column_was_dropped_and_added_again_has_a_gap() {
     let Some(rig) = on_mariadb() else { return };
     rig.go_live();
 
     replace_column(&rig, "log_$db.a", "");
+    rig.launch();
     rig.logs("lacks changes");
     rig.assert_exact_after_wait(&["b"]);
     close_gap(&rig, "a", "--rebuild");

@@ -236,3 +236,33 @@ fn a_virtual_column_is_omitted_only_once_its_input_is_a_timestamp() {
         assert_eq!(rig.columns("t"), "id ts gone alive");
     }
 }
+
+#[test]
+fn an_omitted_column_is_named_at_each_start_and_rejected_in_an_existing_table() {
+    let Some(rig) = server::lease_of(server::mysql()).and_then(|server| Rig::create(server, "gc_named", HOURS)) else {
+        return;
+    };
+    rig.run_well();
+    // The catalog now shows a reliable column, as it does for some that an earlier build has omitted.
+    rig.source_sql("SET sql_log_bin = 0; ALTER TABLE t MODIFY h INT AS (id + 2) VIRTUAL");
+    assert_says(&rig.expect("check", 0, ""), &[&omitted("gc_named.t", "h")]);
+
+    rig.sim().sql("ALTER TABLE up_gc_named.t ADD COLUMN h INT").unwrap();
+    assert_says(&rig.command(&["check"]).text(), &["`h` is omitted because the binlog has no reliable values"]);
+}
+
+#[test]
+fn a_running_pipeline_omits_a_new_column_that_reads_the_clock() {
+    let Some(rig) = server::lease_of(Flavor::Mariadb1011).and_then(|server| Rig::create(server, "gc_clock", HOURS))
+    else {
+        return;
+    };
+    rig.go_live();
+
+    rig.source_sql(
+        "ALTER TABLE t ADD tick INT AS (SECOND(NOW())) VIRTUAL, ADD known INT AS (ISNULL(ts)) VIRTUAL,
+             MODIFY n INT AS (id + UNIX_TIMESTAMP()) VIRTUAL",
+    );
+    rig.catch_up(&[]);
+    assert_eq!(rig.columns("t"), "id ts known");
+}

@@ -161,7 +161,7 @@ impl<'a> Cursor<'a> {
         self.visit_brackets(drop)
     }
 
-    /// Like [`Self::skip_brackets`], but returns the tokens between the brackets.
+    /// Like [`Self::skip_brackets`], but returns the tokens between the outermost brackets.
     pub fn brackets(&mut self) -> Option<Vec<Token<'a>>> {
         let mut tokens = Vec::new();
         self.visit_brackets(|token| tokens.push(token))?;
@@ -171,14 +171,19 @@ impl<'a> Cursor<'a> {
     fn visit_brackets(&mut self, mut visit: impl FnMut(Token<'a>)) -> Option<()> {
         let mut depth = 0_usize;
         while depth > 0 || self.is_symbol(b'(') {
-            match self.next()? {
+            let is_first = depth == 0;
+            let token = self.next()?;
+            match token {
                 Token::Symbol(b'(') => depth = depth.saturating_add(1),
                 Token::Symbol(b')') => depth = depth.saturating_sub(1),
                 Token::Bad => return None,
-                token => visit(token),
+                _ => {}
             }
             if depth == 0 {
                 break;
+            }
+            if !is_first {
+                visit(token);
             }
         }
         Some(())

@@ -177,6 +177,17 @@ pub(crate) struct Marker {
 }
 
 impl Step {
+    /// Whether the column with this name in lower case may be another one after this step.
+    pub(crate) fn may_replace(&self, column: &str) -> bool {
+        let is = |name: &String| name.to_lowercase() == column;
+        match self {
+            Self::Add { name, .. } | Self::Drop { name } | Self::Modify { name, .. } => is(name),
+            Self::Rename { name, to } => is(name) || is(to),
+            Self::Adopt | Self::Reset | Self::Create | Self::Replace => true,
+            _ => false,
+        }
+    }
+
     /// The sequence number of the rows that this step appends to a history. No load accounts for them.
     pub(crate) const fn appended_sequence(&self) -> Option<i64> {
         match self {

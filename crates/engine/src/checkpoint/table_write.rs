@@ -311,13 +311,21 @@ impl<B: Backend + ?Sized> Store<B> {
                 quarantine: target.quarantine.clone(),
                 emptying: false,
             };
-            let tables = [&target.name, &stored.sink];
-            if target.outdates_versions(notes) {
-                batch.removed.extend(tables.into_iter().flat_map(versions::keys));
-            } else if target.altering.is_some() {
-                batch.removed.extend(tables.map(versions::columns_key));
-            }
             let steps = target.altering.iter().flat_map(|change| &change.steps);
+            if target.outdates_versions(notes) {
+                batch.removed.extend([&target.name, &stored.sink].into_iter().flat_map(versions::keys));
+            } else if target.altering.is_some() {
+                let is_shard = notes.shard(&target.name).is_some();
+                for table in BTreeSet::from([&target.name, &stored.sink]) {
+                    let before = self.seen_columns(table)?;
+                    let mut columns = before.clone();
+                    columns.retain(|(column, _)| !steps.clone().any(|step| step.may_replace(column)));
+                    // Another shard in the same write may change other columns.
+                    if columns != before {
+                        batch.set(versions::columns_key(table), (!is_shard).then_some(&columns))?;
+                    }
+                }
+            }
             for step in steps.clone() {
                 // Another table may get the name of the one that is taken.
                 if let Step::Fill { from, .. } = step

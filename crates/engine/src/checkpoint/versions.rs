@@ -1,7 +1,7 @@
 //! Stores what the health check last saw of each Doris table's partitions and columns.
 //!
 //! The write that lets the pipeline itself replace a table also removes its entry, so no crash causes a false alarm.
-//! The columns have a key of their own, which the write before every schema change removes.
+//! The columns have a key of their own, from which the write before a schema change removes those that it changes.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,18 +20,13 @@ pub(crate) struct Versions {
     /// was empty has been loaded since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last: Option<i64>,
+    /// The columns that the pipeline loads, in their order in Doris.
     #[serde(skip)]
-    pub(crate) columns: Option<ColumnSums>,
+    pub(crate) columns: Vec<SeenColumn>,
 }
 
-/// Hashes of the columns that the pipeline loads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ColumnSums {
-    pub(crate) names: u64,
-    pub(crate) order: u64,
-    /// `None` if Doris does not tell the IDs.
-    pub(crate) ids: Option<u64>,
-}
+/// The name of a column in lower case, and its ID if Doris tells it.
+pub(crate) type SeenColumn = (String, Option<u32>);
 
 /// Describes any number of partitions in a fixed size.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +56,11 @@ pub(super) fn keys(table: &QualifiedName) -> [String; 2] {
 impl<B: Backend + ?Sized> Store<B> {
     pub(crate) fn versions(&self, table: &QualifiedName) -> Result<Option<Versions>, StoreError> {
         let Some(versions) = self.decoded(&key(table))? else { return Ok(None) };
-        Ok(Some(Versions { columns: self.decoded(&columns_key(table))?, ..versions }))
+        Ok(Some(Versions { columns: self.seen_columns(table)?, ..versions }))
+    }
+
+    pub(super) fn seen_columns(&self, table: &QualifiedName) -> Result<Vec<SeenColumn>, StoreError> {
+        Ok(self.decoded(&columns_key(table))?.unwrap_or_default())
     }
 
     /// Replaces or removes entries, in one write.
@@ -73,8 +72,9 @@ impl<B: Backend + ?Sized> Store<B> {
                 Some(versions) => values.push(encode(&key(table), versions)?),
                 None => removed.push(key(table)),
             }
-            match versions.as_ref().and_then(|versions| versions.columns) {
-                Some(columns) => values.push(encode(&columns_key(table), &columns)?),
+            match versions.as_ref().map(|versions| &versions.columns).filter(|columns| !columns.is_empty()) {
+                Some(columns) if *columns == self.seen_columns(table)? => {}
+                Some(columns) => values.push(encode(&columns_key(table), columns)?),
                 None => removed.push(columns_key(table)),
             }
         }

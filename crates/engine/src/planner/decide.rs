@@ -162,7 +162,8 @@ impl Target<'_> {
         let kept = self.notes.targets.get(self.sink).kept.all();
         let is_kept = |at: &usize| schema.columns.get(*at).is_some_and(|c| has_column_name(&c.name, &kept));
         let excluded: Vec<usize> = self.spec.excluded.everywhere.iter().copied().filter(|at| !is_kept(at)).collect();
-        differences.extend(excluded_there(schema, &excluded, &plan, found));
+        let omitted = super::unlogged::omitted_names(schema, &self.spec.defaults);
+        differences.extend(excluded_there(schema, &excluded, &omitted, &plan, found));
         Ok(differences)
     }
 

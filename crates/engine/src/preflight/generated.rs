@@ -62,6 +62,13 @@ pub(super) async fn check(config: &Config, catalog: &mut Catalog, found: &mut Fi
                     || !has_column_name(name, stored)
             });
             unused.into_iter().for_each(|(ordinal, _)| unlogged::omit(&mut table.defaults, ordinal));
+
+            // A column stays omitted, also if its logged values are reliable by now.
+            for (column, default) in table.schema.columns.iter().zip(&mut table.defaults) {
+                if default.is_generated() && has_column_name(&column.name, omitted) {
+                    *default = ColumnDefault::Omitted;
+                }
+            }
         } else if can_ask_doris {
             // The checks of Doris report why it does not answer.
             can_ask_doris = omit(config, catalog.case, client.as_ref(), table, &notes, omits_generated).await.is_ok();

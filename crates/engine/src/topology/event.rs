@@ -467,6 +467,8 @@ pub(crate) enum TableEvent {
     WentBack(TargetNo),
     /// Another table has taken the place of the target's table, or of some of its partitions.
     ReplacedInDoris(TargetNo),
+    /// A column of the target was probably dropped and added again in Doris.
+    ColumnReplaced(TargetNo),
     /// A complete comparison has found no difference. `gap` is the ID of the target's gap when it began.
     FoundEqual {
         target: TargetNo,

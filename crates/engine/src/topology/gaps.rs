@@ -8,7 +8,7 @@
 
 use super::event::{Context, FailureScope, TargetFailure};
 use super::{Destination, SourceTable, Topology};
-use crate::checkpoint::{Difference, Doubt, GapCause, Missing, Suspect};
+use crate::checkpoint::{Difference, Doubt, DoubtCause, GapCause, Missing, Suspect};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::name::{ColumnPlace, QualifiedName};
@@ -176,6 +176,19 @@ impl Topology {
 
         tracing::info!(%table, source = %name, "this target was replaced in Doris, and will be compared");
         self.change_notes(&name, |notes| notes.target_mut(&table).suspect_gap(context.sequence))
+    }
+
+    /// Puts the target in doubt. A history has a gap, because the source no longer has its values.
+    pub(super) fn column_replaced(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
+        let Ok(destination) = self.destination(no) else { return Ok(()) };
+        let source = self.source_of(no)?;
+        tracing::warn!(table = %destination.name, %source, "a column may have been dropped and added again in Doris");
+
+        if destination.mode.is_history() {
+            self.went_back(no, context)
+        } else {
+            self.doubt_target(no, DoubtCause::ReplacedColumn)
+        }
     }
 
     /// Records a gap in the table that a rebuild is about to replace, so that its rows are not copied as kept rows.

@@ -345,6 +345,7 @@ impl Topology {
             TableEvent::Renamed(from, to) => self.renamed(&from, to),
             TableEvent::Departed(name, departed) => self.note_departure(&name, departed)?,
             TableEvent::WentBack(target) => self.went_back(target, context)?,
+            TableEvent::ColumnReplaced(target) => self.column_replaced(target, context)?,
             TableEvent::ReplacedInDoris(target) => self.replaced_in_doris(target, context)?,
             TableEvent::FoundEqual { target, gap } => self.found_equal(target, gap)?,
             TableEvent::Compared(target, compared) => self.compared(target, *compared, context)?,

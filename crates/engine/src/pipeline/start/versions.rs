@@ -50,7 +50,7 @@ pub(super) async fn check(
     let mut changed = Vec::new();
     let mut gaps = Vec::new();
     for (Question { table, .. }, answer) in questions.into_iter().zip(answers) {
-        let may_have_gap = answer.may_have_lost_rows();
+        let may_have_gap = answer.may_have_lost_data();
         let Answer::Found(Found { versions, verdict, .. }) = answer else { continue };
         if may_have_gap {
             for event in writers.get(&table).into_iter().flatten().filter_map(|no| verdict.event(*no)) {

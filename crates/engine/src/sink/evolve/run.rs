@@ -245,7 +245,7 @@ impl StepJob {
         let is_due = self.change.proof == Some(SwapProof::NotBegun)
             && self.notes.keeps_rows
             && self.target_notes().gap.is_none();
-        Ok(is_due && versions::ask(&self.client, &self.old_versions).await?.may_have_lost_rows())
+        Ok(is_due && versions::ask(&self.client, &self.old_versions).await?.may_have_lost_data())
     }
 
     async fn is_last_load_visible(&self) -> Result<bool, SinkError> {

@@ -308,6 +308,7 @@ impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for MappedRow<'_
 pub(crate) fn excluded_there(
     schema: &TableSchema,
     excluded: &[usize],
+    omitted: &[String],
     plan: &TargetTable,
     found: &FoundTable,
 ) -> Vec<String> {
@@ -315,7 +316,15 @@ pub(crate) fn excluded_there(
     // A renamed or computed column may have taken the name.
     let names = names.filter(|name| !plan.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
     let there = names.filter(|name| found.table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
-    there.map(|name| format!("column `{name}` is excluded, but exists in the Doris table")).collect()
+    let difference = |name: &str| {
+        let why = if omitted.iter().any(|column| column == name) {
+            "omitted because the binlog has no reliable values for it"
+        } else {
+            "excluded"
+        };
+        format!("column `{name}` is {why}, but exists in the Doris table")
+    };
+    there.map(difference).collect()
 }
 
 #[cfg(test)]

@@ -93,13 +93,6 @@ impl VersionChecks {
     /// Stores the gaps, and only then the versions that would hide them.
     pub(in crate::pipeline::driver) fn store(&mut self, run: &mut Core<'_>) -> Result<(), RunError> {
         for (no, Replacement { verdict, definition }) in core::mem::take(&mut self.replaced) {
-            if matches!(verdict, Verdict::ColumnReplaced { .. }) {
-                let topology = run.dispatcher.topology();
-                if let (Ok(destination), Ok(source)) = (topology.destination(no), topology.source_of(no)) {
-                    let table = &destination.name;
-                    tracing::warn!(%table, %source, "a column may have been dropped and added again in Doris");
-                }
-            }
             if let Some(event) = verdict.event(no) {
                 run.apply(event)?;
             }

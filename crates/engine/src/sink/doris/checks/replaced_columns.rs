@@ -3,6 +3,7 @@
 //! Doris 4 tells the IDs of columns. In earlier versions, only their order shows it.
 
 use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use millstream_doris_sink::DorisClient;
@@ -10,47 +11,42 @@ use millstream_doris_sink::internal::ColumnId;
 use tokio::time::Instant;
 
 use super::versions::{AT_ONCE, Answer, Question, SLOW, Verdict, has_writes};
-use crate::checkpoint::versions::ColumnSums;
+use crate::checkpoint::versions::SeenColumn;
 use crate::error::chain;
-use crate::topology::names::name_hash;
 
-/// `None` if one of the `loaded` columns is missing, which the check of the names reports.
-fn sums(loaded: &[String], found: &[ColumnId]) -> Option<ColumnSums> {
-    let mut columns = Vec::from_iter(found.iter().map(|column| (column.name.to_lowercase(), column.id)));
-    columns.retain(|(name, _)| loaded.binary_search(name).is_ok());
-    if columns.len() != loaded.len() {
-        return None;
+/// The `wanted` ones of the columns that Doris has. `None` if one is missing, which the check of the names reports.
+fn select(found: Vec<ColumnId>, wanted: &BTreeSet<&String>) -> Option<Vec<SeenColumn>> {
+    let mut columns = Vec::from_iter(found.into_iter().map(|column| (column.name.to_lowercase(), column.id)));
+    columns.retain(|(name, _)| wanted.contains(name));
+    (columns.len() == wanted.len()).then_some(columns)
+}
+
+/// Compares the columns that are in both lists.
+fn is_replaced(before: &[SeenColumn], now: &[SeenColumn]) -> bool {
+    let earlier = BTreeMap::from_iter(before.iter().enumerate().map(|(at, (name, id))| (name, (at, *id))));
+    let pairs = Vec::from_iter(now.iter().filter_map(|(name, id)| Some((*earlier.get(name)?, *id))));
+    if pairs.iter().all(|((_, before), now)| before.is_some() && now.is_some()) {
+        pairs.iter().any(|((_, before), now)| before != now)
+    } else {
+        !pairs.is_sorted_by_key(|((at, _), _)| *at)
     }
-
-    let order = Vec::from_iter(columns.iter().map(|(name, _)| name.as_str())).join("\0");
-    columns.sort();
-    let ids: Option<Vec<_>> = columns.iter().map(|(_, id)| id.map(|id| id.to_string())).collect();
-    Some(ColumnSums {
-        names: name_hash(&loaded.join("\0")),
-        order: name_hash(&order),
-        ids: ids.map(|ids| name_hash(&ids.join(" "))),
-    })
 }
 
-/// Sums of different columns tell nothing.
-fn is_replaced(before: ColumnSums, now: ColumnSums) -> bool {
-    let differs = match before.ids.zip(now.ids) {
-        Some((before, now)) => before != now,
-        None => before.order != now.order,
-    };
-    before.names == now.names && differs
-}
-
-/// Adds a table's columns to its answer. If Doris does not tell them, the next check compares with the same sums.
-pub(super) async fn ask(client: &DorisClient, question: &Question, answer: &mut Answer) {
+/// Adds a table's columns to its answer. If Doris does not tell them, the next check compares with the same ones.
+pub(crate) async fn ask(client: &DorisClient, question: &Question, answer: &mut Answer) {
     let Answer::Found(found) = answer else { return };
-    if question.loaded.is_empty() {
+    let before = &found.versions.columns;
+    let wanted = match &question.loaded {
+        Some(loaded) => BTreeSet::from_iter(loaded),
+        None => BTreeSet::from_iter(before.iter().map(|(name, _)| name)),
+    };
+    if wanted.is_empty() {
         return;
     }
 
     let (database, table) = question.table.parts();
     let now = match client.catalog().column_ids(database, table, SLOW).await {
-        Ok(columns) => sums(&question.loaded, &columns),
+        Ok(columns) => select(columns, &wanted),
         Err(error) => {
             found.unread_columns = Some(chain(&error));
             return;
@@ -58,11 +54,10 @@ pub(super) async fn ask(client: &DorisClient, question: &Question, answer: &mut 
     };
     let Some(now) = now else { return };
 
-    let before = found.versions.columns.replace(now);
-    let may_have_values = found.verdict == Verdict::Intact && has_writes(&found.versions);
-    if may_have_values && before.is_some_and(|before| is_replaced(before, now)) {
-        found.verdict = Verdict::ColumnReplaced { is_history: question.is_history };
+    if found.verdict == Verdict::Intact && has_writes(&found.versions) && is_replaced(before, &now) {
+        found.verdict = Verdict::ColumnReplaced;
     }
+    found.versions.columns = now;
 }
 
 /// Completes the `answers` to the first `questions`, until `limit` has passed.
@@ -82,27 +77,26 @@ mod tests {
     use super::*;
 
     /// Parses `name` or `name:id`, separated by spaces.
-    fn of(loaded: &str, found: &str) -> Option<ColumnSums> {
+    fn columns(text: &str) -> Vec<SeenColumn> {
         let column = |text: &str| match text.split_once(':') {
-            Some((name, id)) => ColumnId { name: name.to_owned(), id: id.parse().ok() },
-            None => ColumnId { name: text.to_owned(), id: None },
+            Some((name, id)) => (name.to_owned(), id.parse().ok()),
+            None => (text.to_owned(), None),
         };
-        sums(&Vec::from_iter(loaded.split(' ').map(str::to_owned)), &Vec::from_iter(found.split(' ').map(column)))
+        text.split(' ').map(column).collect()
     }
 
     #[test]
-    fn only_a_loaded_column_with_another_identity_is_replaced() {
+    fn only_a_column_with_another_identity_is_replaced() {
         for (what, before, now, expected) in [
             ("added again in its place", "a:0 b:1", "a:0 b:2", true),
+            ("added again, before a new column", "a:0 b:1", "a:0 b:2 c:3", true),
             ("swapped names", "a:0 b:1", "b:0 a:1", true),
             ("moved", "a:0 b:1", "b:1 a:0", false),
-            ("the user's own column", "a:0 own:2 b:1", "a:0 B:1 own:3", false),
-            ("added again without IDs", "a b", "b a", true),
+            ("added again without IDs", "a b c", "b a d", true),
+            ("other columns without IDs", "a b c", "d a c", false),
             ("an upgrade of Doris", "a b", "a:0 b:1", false),
         ] {
-            assert_eq!(is_replaced(of("a b", before).unwrap(), of("a b", now).unwrap()), expected, "{what}");
+            assert_eq!(is_replaced(&columns(before), &columns(now)), expected, "{what}");
         }
-        assert!(!is_replaced(of("a", "a:0 b:1").unwrap(), of("a b", "a:0 b:1").unwrap()));
-        assert_eq!(of("a b", "a:0"), None);
     }
 }

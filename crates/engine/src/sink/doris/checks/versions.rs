@@ -11,8 +11,8 @@ use millstream_doris_sink::{DorisClient, SinkError, TargetTable};
 use tokio::time::{Instant, timeout};
 
 use super::replaced_columns;
+use crate::checkpoint::DynStore;
 use crate::checkpoint::versions::{PartitionSums, Versions};
-use crate::checkpoint::{DoubtCause, DynStore};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::name::QualifiedName;
@@ -34,9 +34,9 @@ pub(super) const AT_ONCE: usize = 16;
 
 pub(crate) struct Question {
     pub(crate) table: QualifiedName,
-    pub(super) is_history: bool,
-    /// The names of the loaded columns, in lower case and sorted. If empty, only the partitions are checked.
-    pub(super) loaded: Vec<String>,
+    is_history: bool,
+    /// The names of the loaded columns, in lower case. `None` stands for those of `before`.
+    pub(super) loaded: Option<Vec<String>>,
     pub(crate) before: Option<Versions>,
     /// The present value of [`Versions::last`].
     pub(crate) last: Option<i64>,
@@ -56,26 +56,18 @@ impl Question {
             && topology.shards_of(&table).any(|(no, _)| matches!(store.last_sequence(no), Ok(Some(_))));
         let is_newly_loaded = has_first_shard_rows || destination.shard.is_none() && destination.sweep.is_some();
         let last = topology.last_change(no, store.last_sequence(no)?);
-        Ok(Self { table, is_history: destination.mode.is_history(), loaded: Vec::new(), before, last, is_newly_loaded })
+        Ok(Self { table, is_history: destination.mode.is_history(), loaded: None, before, last, is_newly_loaded })
     }
 
     /// The question about the upsert table that a rebuild replaces.
     pub(crate) fn of_old_table(table: &QualifiedName, store: &DynStore<'_>) -> Result<Self, RunError> {
         let before = store.versions(table)?;
-        Ok(Self {
-            table: table.clone(),
-            is_history: false,
-            loaded: Vec::new(),
-            before,
-            last: None,
-            is_newly_loaded: false,
-        })
+        Ok(Self { table: table.clone(), is_history: false, loaded: None, before, last: None, is_newly_loaded: false })
     }
 
-    /// Also asks whether one of the columns of `plan` was replaced.
+    /// Makes the answer remember the columns of `plan`.
     pub(crate) fn add_columns(&mut self, plan: &TargetTable) {
-        self.loaded = plan.columns.iter().map(|column| column.name.to_lowercase()).collect();
-        self.loaded.sort();
+        self.loaded = Some(plan.columns.iter().map(|column| column.name.to_lowercase()).collect());
     }
 }
 
@@ -89,9 +81,7 @@ pub(crate) enum Verdict {
     /// It has lost writes.
     WentBack,
     /// It has its partitions, but a column has probably lost its values.
-    ColumnReplaced {
-        is_history: bool,
-    },
+    ColumnReplaced,
 }
 
 impl Verdict {
@@ -100,11 +90,8 @@ impl Verdict {
         match self {
             Self::Intact | Self::StillEmpty => None,
             Self::Replaced => Some(TableEvent::ReplacedInDoris(no)),
-            Self::ColumnReplaced { is_history: false } => {
-                Some(TableEvent::TargetDoubted(no, DoubtCause::ReplacedColumn))
-            }
-            // The source no longer has the values of a history.
-            Self::WentBack | Self::ColumnReplaced { is_history: true } => Some(TableEvent::WentBack(no)),
+            Self::WentBack => Some(TableEvent::WentBack(no)),
+            Self::ColumnReplaced => Some(TableEvent::ColumnReplaced(no)),
         }
     }
 }
@@ -130,8 +117,11 @@ pub(crate) enum Answer {
 }
 
 impl Answer {
-    pub(crate) const fn may_have_lost_rows(&self) -> bool {
-        matches!(self, Self::Found(Found { verdict: Verdict::Replaced | Verdict::WentBack, .. }))
+    pub(crate) const fn may_have_lost_data(&self) -> bool {
+        matches!(
+            self,
+            Self::Found(Found { verdict: Verdict::Replaced | Verdict::WentBack | Verdict::ColumnReplaced, .. })
+        )
     }
 }
 
@@ -152,7 +142,7 @@ fn remembered(mut partitions: Vec<PartitionVersion>, last: Option<i64>) -> Versi
     let newest = partitions.iter().max_by_key(|it| &it.name).map(|it| it.id);
     partitions.sort_by_cached_key(|it| (Some(it.id) == newest, it.version > 1, it.time.clone(), it.name.clone()));
     let partitions = partitions.into_iter().rev().take(REMEMBERED).map(|it| (it.name, it.id, it.version)).collect();
-    Versions { partitions, all, last, columns: None }
+    Versions { partitions, all, last, columns: Vec::new() }
 }
 
 fn sums<'p>(partitions: impl Iterator<Item = &'p PartitionVersion> + Clone) -> Option<PartitionSums> {
@@ -245,7 +235,7 @@ pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Ans
         Verdict::Intact => None,
         _ => client.catalog().find_table(database, table).await?.map(Box::new),
     };
-    let columns = if verdict == Verdict::Intact { before.columns } else { None };
+    let columns = if verdict == Verdict::Intact { before.columns } else { Vec::new() };
     let versions = Versions { columns, ..remembered(now, question.last) };
     Ok(Answer::Found(Found { versions, verdict, definition, unread_columns: None }))
 }
@@ -322,7 +312,7 @@ fn if_intact(question: &Question, before: &Versions, now: Vec<PartitionVersion>)
         return None;
     }
 
-    let versions = Versions { columns: before.columns, ..remembered(now, question.last) };
+    let versions = Versions { columns: before.columns.clone(), ..remembered(now, question.last) };
     Some(Answer::Found(Found { versions, verdict: Verdict::Intact, definition: None, unread_columns: None }))
 }
 
