@@ -71,6 +71,39 @@ fn a_history_is_not_complete_while_a_cascade_is_on_its_way() {
 }
 
 #[test]
+fn a_sweep_of_the_witness_between_two_rounds_hides_no_cascade() {
+    let Some(rig) = on(Flavor::Mariadb1011, FAMILY) else { return };
+    rig.go_live();
+
+    // After a slow round, the next one waits for ten seconds.
+    rig.sim().set(Knob::once(Fault::SlowSelect { before_ms: 1500, after_ms: 0 }).table("child"));
+    rig.source_sql("DELETE FROM parent WHERE id = 1");
+    rig.until("the first round", || rig.history("child").contains("d1"));
+    rig.source_sql("DELETE FROM parent WHERE id = 2");
+    rig.expect("resync --sweep $db.child", 0, "");
+    rig.logs("resync done");
+
+    rig.catch_up(&[]);
+    assert_eq!(rig.current_rows("child", &["id", "p"]), rig.sorted_source("SELECT id, p FROM child"));
+}
+
+#[test]
+fn a_rebuild_of_the_upsert_target_hides_no_change_of_a_migration() {
+    let Some(rig) = on(Flavor::Mariadb1011, &plain(&["t"])) else { return };
+    rig.run_well();
+
+    let rejection = Fault::StatementFails { message: "Column[id] have materialized view index".to_owned() };
+    rig.sim().set(Knob::always(rejection).table(&format!("{}`.`t` ADD COLUMN", rig.up)));
+    rig.source_sql(
+        "ALTER TABLE t ADD x INT; CREATE TABLE _t_gho LIKE t; ALTER TABLE _t_gho ADD y INT;
+         INSERT INTO _t_gho (id, v, w) SELECT id, 77, w FROM t; RENAME TABLE t TO _t_del, _t_gho TO t",
+    );
+    rig.go_live();
+    rig.logs("rebuild done");
+    assert_eq!(rig.current_rows("t", &["id", "v"]), ["1 77", "2 77"]);
+}
+
+#[test]
 fn a_history_without_an_upsert_target_is_not_complete_after_a_cascade() {
     let Some(mut rig) = on(Flavor::Mariadb1011, FAMILY) else { return };
     rig.upserts = false;

@@ -39,7 +39,10 @@ impl Dispatcher {
 
         let new = self.topology.find(table).filter(|name| self.topology.next_new_table(name).is_some());
         self.events.extend(new.map(|name| TableEvent::NewTableDoubted(name.clone(), DoubtCause::Cascades)));
+    }
 
+    /// Puts the histories in doubt that have no witness while a round waits. Its snapshot can end before the round begins.
+    pub(crate) fn note_waiting_round(&mut self, table: &QualifiedName) {
         // Rounds also read rows again for other reasons.
         if self.cascades.is_reread(table) && !self.cascades.is_child(table) {
             return;

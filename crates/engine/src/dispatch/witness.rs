@@ -10,7 +10,7 @@
 //! | It then takes no corrections until the witness has made up for its part | a row is repeated |
 //! | A repair waits for the chunks that a history began to read before it | an older row follows the correction |
 //! | A history that cannot take the rows is in doubt | it differs in silence |
-//! | So is one whose witness is read again during the doubt | the snapshot hides what has changed |
+//! | So is one whose witness is read again during a doubt, or before the repair of a cascade | the snapshot hides what has changed |
 
 use millstream_binlog::ColumnValue;
 use millstream_doris_sink::{Op, RowMeta};
@@ -147,6 +147,28 @@ impl Dispatcher {
     pub(crate) fn note_missed_repair(&mut self, table: &QualifiedName, served: Vec<TargetNo>, cause: DoubtCause) {
         let name = self.topology.find(table).filter(|it| !self.topology.unaware_histories(it, &served).is_empty());
         self.events.extend(name.cloned().map(|table| TableEvent::HistoriesDoubted { table, served, cause }));
+    }
+
+    /// The doubt for the histories of an upsert target whose new snapshot hides what a migration or a waiting cascade has
+    /// changed. Those that are rebuilt with it show these changes too.
+    pub(crate) fn doubt_after_refill(&self, upsert: TargetNo) -> Option<TableEvent> {
+        let table = self.target_by_number(upsert).filter(|it| it.mode.holds_current_rows())?.source;
+        let name = self.cascades.name(&self.table(table)?.schema);
+        let cause = if self.topology.doubt_of(upsert).is_some_and(|it| it.cause == DoubtCause::Migration) {
+            DoubtCause::Migration
+        } else if self.cascades.is_child(&name) && self.cascades.oldest(Some(&name)).is_some() {
+            DoubtCause::Cascades
+        } else {
+            return None;
+        };
+
+        let is_unaffected = |history: &&AttachedTarget| {
+            self.topology.destination(history.no).is_ok_and(Destination::has_last_step)
+                || self.topology.is_feed(history.no)
+                || cause == DoubtCause::Cascades && self.possible_witnesses(history).all(|it| it.no != upsert)
+        };
+        let served = self.histories_of(table).filter(is_unaffected).map(|it| it.no).collect();
+        Some(TableEvent::HistoriesDoubted { table: self.qualified_name(table).ok()?, served, cause })
     }
 
     /// Whether a comparison of `upsert` that finds no difference proves that `history` has missed nothing.

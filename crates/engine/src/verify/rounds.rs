@@ -349,6 +349,8 @@ impl Verifier {
         is_whole: bool,
         hurries: bool,
     ) {
+        dispatcher.note_waiting_round(&table);
+
         let now = Instant::now();
         let pace = self.rounds.paces.get(&table).cloned().unwrap_or_default();
         let rest = if is_whole { pace.compare } else { pace.lookup };

@@ -169,6 +169,9 @@ impl Core<'_> {
                 && self.dispatcher.topology().may_read(no)
                 && feed.map_or(Ok(true), |feed| self.align(no, feed))?
             {
+                if let Some(doubt) = self.dispatcher.doubt_after_refill(no) {
+                    self.apply(doubt)?;
+                }
                 self.apply(TableEvent::Filled(no))?;
             }
 

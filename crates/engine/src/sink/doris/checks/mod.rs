@@ -2,7 +2,7 @@
 
 pub(crate) mod checked;
 pub(crate) mod observed;
-pub(crate) mod replaced_columns;
+mod replaced_columns;
 pub(crate) mod schema_check;
 pub(crate) mod tablets;
 pub(crate) mod target_check;

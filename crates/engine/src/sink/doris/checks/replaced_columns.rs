@@ -5,70 +5,36 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::join_all;
-use millstream_doris_sink::DorisClient;
-use millstream_doris_sink::internal::ColumnId;
-use tokio::time::Instant;
+use millstream_doris_sink::{DorisClient, SinkError};
 
-use super::versions::{AT_ONCE, Answer, Question, SLOW, Verdict, has_writes};
 use crate::checkpoint::versions::SeenColumn;
-use crate::error::chain;
+use crate::name::QualifiedName;
 
-/// The `wanted` ones of the columns that Doris has. `None` if one is missing, which the check of the names reports.
-fn select(found: Vec<ColumnId>, wanted: &BTreeSet<&String>) -> Option<Vec<SeenColumn>> {
+/// Reads the `wanted` columns. `None` if one is missing, which the check of the names reports.
+pub(super) async fn read(
+    client: &DorisClient,
+    table: &QualifiedName,
+    wanted: BTreeSet<&String>,
+    limit: Duration,
+) -> Result<Option<Vec<SeenColumn>>, SinkError> {
+    if wanted.is_empty() {
+        return Ok(None);
+    }
+
+    let found = client.catalog().column_ids(&table.database, &table.table, limit).await?;
     let mut columns = Vec::from_iter(found.into_iter().map(|column| (column.name.to_lowercase(), column.id)));
     columns.retain(|(name, _)| wanted.contains(name));
-    (columns.len() == wanted.len()).then_some(columns)
+    Ok((columns.len() == wanted.len()).then_some(columns))
 }
 
 /// Compares the columns that are in both lists.
-fn is_replaced(before: &[SeenColumn], now: &[SeenColumn]) -> bool {
+pub(super) fn is_replaced(before: &[SeenColumn], now: &[SeenColumn]) -> bool {
     let earlier = BTreeMap::from_iter(before.iter().enumerate().map(|(at, (name, id))| (name, (at, *id))));
     let pairs = Vec::from_iter(now.iter().filter_map(|(name, id)| Some((*earlier.get(name)?, *id))));
     if pairs.iter().all(|((_, before), now)| before.is_some() && now.is_some()) {
         pairs.iter().any(|((_, before), now)| before != now)
     } else {
         !pairs.is_sorted_by_key(|((at, _), _)| *at)
-    }
-}
-
-/// Adds a table's columns to its answer. If Doris does not tell them, the next check compares with the same ones.
-pub(crate) async fn ask(client: &DorisClient, question: &Question, answer: &mut Answer) {
-    let Answer::Found(found) = answer else { return };
-    let before = &found.versions.columns;
-    let wanted = match &question.loaded {
-        Some(loaded) => BTreeSet::from_iter(loaded),
-        None => BTreeSet::from_iter(before.iter().map(|(name, _)| name)),
-    };
-    if wanted.is_empty() {
-        return;
-    }
-
-    let (database, table) = question.table.parts();
-    let now = match client.catalog().column_ids(database, table, SLOW).await {
-        Ok(columns) => select(columns, &wanted),
-        Err(error) => {
-            found.unread_columns = Some(chain(&error));
-            return;
-        }
-    };
-    let Some(now) = now else { return };
-
-    if found.verdict == Verdict::Intact && has_writes(&found.versions) && is_replaced(before, &now) {
-        found.verdict = Verdict::ColumnReplaced;
-    }
-    found.versions.columns = now;
-}
-
-/// Completes the `answers` to the first `questions`, until `limit` has passed.
-pub(super) async fn check(client: &DorisClient, questions: &[Question], answers: &mut [Answer], limit: Duration) {
-    let began = Instant::now();
-    for (questions, answers) in questions.chunks(AT_ONCE).zip(answers.chunks_mut(AT_ONCE)) {
-        let asked = questions.iter().zip(answers).map(|(question, answer)| ask(client, question, answer));
-        join_all(Vec::from_iter(asked)).await;
-        if began.elapsed() >= limit {
-            return;
-        }
     }
 }
 

@@ -6,6 +6,7 @@
 use core::convert::Infallible;
 use core::time::Duration;
 
+use futures_util::future::join_all;
 use millstream_doris_sink::internal::{FoundTable, PartitionVersion};
 use millstream_doris_sink::{DorisClient, SinkError, TargetTable};
 use tokio::time::{Instant, timeout};
@@ -30,13 +31,13 @@ pub(crate) const BRIEFLY: (usize, Duration) = (200, Duration::from_secs(1));
 pub(crate) const SLOW: Duration = Duration::from_secs(1);
 
 /// How many tables one request asks about, in a check of more than that.
-pub(super) const AT_ONCE: usize = 16;
+const AT_ONCE: usize = 16;
 
 pub(crate) struct Question {
     pub(crate) table: QualifiedName,
     is_history: bool,
     /// The names of the loaded columns, in lower case. `None` stands for those of `before`.
-    pub(super) loaded: Option<Vec<String>>,
+    loaded: Option<Vec<String>>,
     pub(crate) before: Option<Versions>,
     /// The present value of [`Versions::last`].
     pub(crate) last: Option<i64>,
@@ -170,7 +171,7 @@ fn compare_sums(before: &PartitionSums, now: &[PartitionVersion]) -> Difference 
     }
 }
 
-pub(super) fn has_writes(versions: &Versions) -> bool {
+fn has_writes(versions: &Versions) -> bool {
     versions.partitions.iter().any(|(.., version)| *version > 1)
 }
 
@@ -240,6 +241,40 @@ pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Ans
     Ok(Answer::Found(Found { versions, verdict, definition, unread_columns: None }))
 }
 
+/// Adds a table's columns to its answer. If Doris does not tell them, the next check compares with the same ones.
+pub(crate) async fn ask_columns(client: &DorisClient, question: &Question, answer: &mut Answer) {
+    let Answer::Found(found) = answer else { return };
+    let before = &found.versions.columns;
+    let wanted = match &question.loaded {
+        Some(loaded) => loaded.iter().collect(),
+        None => before.iter().map(|(name, _)| name).collect(),
+    };
+
+    match replaced_columns::read(client, &question.table, wanted, SLOW).await {
+        Ok(Some(now)) => {
+            let may_have_values = found.verdict == Verdict::Intact && has_writes(&found.versions);
+            if may_have_values && replaced_columns::is_replaced(before, &now) {
+                found.verdict = Verdict::ColumnReplaced;
+            }
+            found.versions.columns = now;
+        }
+        Ok(None) => {}
+        Err(error) => found.unread_columns = Some(chain(&error)),
+    }
+}
+
+/// Completes the `answers` to the first `questions`, until `limit` has passed.
+async fn check_columns(client: &DorisClient, questions: &[Question], answers: &mut [Answer], limit: Duration) {
+    let began = Instant::now();
+    for (questions, answers) in questions.chunks(AT_ONCE).zip(answers.chunks_mut(AT_ONCE)) {
+        let asked = questions.iter().zip(answers).map(|(question, answer)| ask_columns(client, question, answer));
+        join_all(Vec::from_iter(asked)).await;
+        if began.elapsed() >= limit {
+            return;
+        }
+    }
+}
+
 fn answer_or_error(result: Result<Answer, SinkError>) -> Answer {
     match result {
         Ok(answer) => answer,
@@ -259,14 +294,14 @@ pub(crate) async fn check_patiently(client: &DorisClient, question: &Question) -
         ask(client, question).await
     };
     let mut answer = answer_or_error(asked.await);
-    Box::pin(replaced_columns::ask(client, question, &mut answer)).await;
+    Box::pin(ask_columns(client, question, &mut answer)).await;
     answer
 }
 
 /// Answers the first `questions`, until `limit` has passed. The session must have caught up with the master FE.
 pub(crate) async fn check(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
     let mut answers = check_partitions(client, questions, limit).await;
-    Box::pin(replaced_columns::check(client, questions, &mut answers, limit)).await;
+    Box::pin(check_columns(client, questions, &mut answers, limit)).await;
     answers
 }
 
@@ -338,7 +373,7 @@ pub(crate) async fn check_concurrently(client: &DorisClient, questions: &[Questi
     .await;
 
     let mut answers = Vec::from_iter(answers.into_iter().map_while(|answer| answer));
-    Box::pin(replaced_columns::check(client, questions, &mut answers, limit)).await;
+    Box::pin(check_columns(client, questions, &mut answers, limit)).await;
     answers
 }
 

@@ -13,7 +13,7 @@ use super::{StepJob, is_swapped};
 use crate::checkpoint::{Computation, Converted, NewType, Step, Trigger};
 use crate::error::chain;
 use crate::name::QualifiedName;
-use crate::sink::doris::checks::{replaced_columns, versions};
+use crate::sink::doris::checks::versions;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::evolve::convert;
 use crate::sink::evolve::fit::{definition_after, inexact_cast, name_aside};
@@ -173,7 +173,7 @@ impl StepJob {
         // Another pipeline may have replaced a shared table.
         if !is_shared && self.target_notes().gap.is_none() {
             let mut answer = versions::ask(&self.client, &self.versions).await?;
-            Box::pin(replaced_columns::ask(&self.client, &self.versions, &mut answer)).await;
+            Box::pin(versions::ask_columns(&self.client, &self.versions, &mut answer)).await;
             if answer.may_have_lost_data() {
                 return Ok(Outcome::WentBack);
             }
