@@ -130,10 +130,8 @@ fn the_pipeline_follows_the_writes_on_mariadb_10_11() {
 #[track_caller]
 fn assert_needs_a_person(rig: &Rig, reason: &str) {
     rig.until(reason, || rig.status()["gaps"][0]["reason"].as_str().is_some_and(|text| text.contains(reason)));
-    rig.expect("status --exit-code", 3, "has changes that the source does not receive");
-    // Right after a restart, the targets still wait for their first watermark.
-    let cause = "the writes go to a source host that millstream cannot move to";
-    rig.until(cause, || rig.status_text().contains(cause));
+    let status = rig.expect("status --exit-code", 3, "has changes that the source does not receive");
+    assert_says(&status, &["millstream cannot move there", "a problem in this status needs a person"]);
     rig.expect("wait --timeout 3s", 1, "has changes that the source does not receive");
 }
 
